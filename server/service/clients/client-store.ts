@@ -34,6 +34,7 @@ import { FORMER_BYTES, type Former, type FormerClientLimits, FormerClients } fro
 import { Ranking } from "./ranking.ts";
 
 const FLOOR_KEY = `${META_SPACE}floor`;
+const RANKED_DROPS_MAX = 1_000;
 /** The approximate heap usage of a client or record, and of an evicted client. */
 const HELD_BYTES = { record: 480, former: 250 } as const;
 
@@ -64,8 +65,9 @@ export class ClientStore {
   #byUse: Ranking<Client> | null = null;
   /** The heavy clients, some of which may have become light. Built when it is first needed. */
   #heavyByUse: Ranking<Client> | null = null;
-  /** The clients whose sessions have all ended, by last use, and the ended sessions, by number. */
-  readonly #finished = new Ranking<Client>();
+  /** The clients whose sessions have all ended, by last use. Built when it is first needed. */
+  #finished: Ranking<Client> | null = null;
+  /** The ended sessions, by number. */
   readonly #ended = newTree<Session>();
   readonly #former: FormerClients;
   #records = 0;
@@ -115,7 +117,7 @@ export class ClientStore {
       this.#clients.set(client.id, client);
       this.#byUse?.add(client.lastMs, client);
     }
-    if (isFinished(client)) this.#finished.delete(client.lastMs, client);
+    if (isFinished(client)) this.#finished?.delete(client.lastMs, client);
     client.sessions.set(session.number, session);
     this.#records++;
     session.lastInstance = place.instance;
@@ -129,8 +131,8 @@ export class ClientStore {
     this.#byUse?.delete(client.lastMs, client);
     this.#heavyByUse?.delete(client.lastMs, client);
     if (isFinished(client)) {
-      this.#finished.delete(client.lastMs, client);
-      this.#finished.add(timestampMs, client);
+      this.#finished?.delete(client.lastMs, client);
+      this.#finished?.add(timestampMs, client);
     }
     client.lastMs = timestampMs;
     this.#byUse?.add(timestampMs, client);
@@ -164,8 +166,9 @@ export class ClientStore {
 
   /** Evicts the least recently used client, a finished one if there is any. The lowest id breaks a tie. */
   evictClient(nowMs: number): void {
-    this.#byUse ??= rankedByUse(this.#clients.values());
-    const first = this.#finished.first ?? this.#byUse.first;
+    this.#finished ??= rankedByUse([...this.#clients.values()].filter(isFinished));
+    if (this.#finished.size === 0) this.#byUse ??= rankedByUse(this.#clients.values());
+    const first = this.#finished.first ?? this.#byUse?.first;
     if (first) this.retire(first, nowMs, true);
   }
 
@@ -238,7 +241,7 @@ export class ClientStore {
     this.#records++;
     if (session.lastInstance !== executed.instance) {
       if (session.lastInstance === ENDED) {
-        this.#finished.delete(session.client.lastMs, session.client);
+        this.#finished?.delete(session.client.lastMs, session.client);
         this.#uncountEnded(session);
       }
       session.lastInstance = executed.instance;
@@ -271,12 +274,15 @@ export class ClientStore {
     if (this.#loading) this.#finishLoading();
     if (nowMs <= this.#idleNotBefore) return;
     this.#idleNotBefore = nowMs;
+    let dropped = 0;
     for (const client of this.#clients.values()) {
       if (nowMs - client.lastMs <= idleMsMax) {
         this.#idleNotBefore = client.lastMs + idleMsMax;
         break;
       }
       this.drop(client);
+      // Building the rankings again, if they are needed, costs less than many deletions.
+      if (++dropped === RANKED_DROPS_MAX) this.#byUse = this.#heavyByUse = this.#finished = null;
     }
   }
 
@@ -361,7 +367,6 @@ export class ClientStore {
     this.#clients = new Map(clients.map((client) => [client.id, client]));
     for (const client of clients) {
       const replies: Executed[] = [];
-      if (isFinished(client)) this.#finished.add(client.lastMs, client);
       for (const session of client.sessions.values()) {
         replies.push(...session.executed.values());
         if (session.lastInstance === ENDED) this.#countEnded(session);
@@ -403,7 +408,7 @@ export class ClientStore {
     const { client } = session;
     client.ended++;
     this.#ended.set(endedKey(session), session);
-    if (isFinished(client)) this.#finished.add(client.lastMs, client);
+    if (isFinished(client)) this.#finished?.add(client.lastMs, client);
   }
 
   #uncountEnded(session: Session): void {
@@ -413,7 +418,7 @@ export class ClientStore {
 
   #remove(client: Client): void {
     client.live = false;
-    this.#finished.delete(client.lastMs, client);
+    this.#finished?.delete(client.lastMs, client);
     this.#clients.delete(client.id);
     this.#byUse?.delete(client.lastMs, client);
     this.#heavyByUse?.delete(client.lastMs, client);
