@@ -20,6 +20,11 @@ export function verifyMemos(check: HitCheck | null): void {
   checkHit = check;
 }
 
+function verified<K, V>(kept: V, key: K, compute: (key: K) => V): V {
+  if (checkHit !== null) checkHit(kept, compute(key));
+  return kept;
+}
+
 /** `keeps` selects the values that are worth an entry. Undefined is never kept. */
 export function recall<K, V>(
   table: MemoTable<K, NoInfer<V>>,
@@ -28,22 +33,24 @@ export function recall<K, V>(
   keeps?: (value: V) => boolean,
 ): V {
   const kept = table.get(key);
-  if (kept !== undefined) {
-    if (checkHit !== null) checkHit(kept, compute(key));
-    return kept;
-  }
+  if (kept !== undefined) return verified(kept, key, compute);
   const value = compute(key);
   if (value !== undefined && (keeps === undefined || keeps(value))) table.set(key, value);
   return value;
 }
 
-/** A table with one entry. It is empty if it has no value, so no key has a special meaning. */
-export class LastEntry<K, V> implements MemoTable<K, V> {
+/** A memo with one entry. It is empty if it has no value, so no key has a special meaning. */
+export class LastEntry<K, V> {
   #key: K | undefined = undefined;
   #value: V | undefined = undefined;
 
-  get(key: K): V | undefined {
-    return key === this.#key ? this.#value : undefined;
+  /** Like the function `recall`, whose calls on several kinds of tables cost too much for each key of a batch. */
+  recall(key: K, compute: (key: K) => V): V {
+    const kept = this.#value;
+    if (kept !== undefined && key === this.#key) return verified(kept, key, compute);
+    const value = compute(key);
+    this.set(key, value);
+    return value;
   }
 
   set(key: K, value: V): void {

@@ -23,7 +23,8 @@ export function uncountedCommands(commands: readonly Uint8Array[]): number {
 }
 
 function countAll(commands: readonly Uint8Array[]): number {
-  return commands.some(isTransaction) ? recall(counts, commands, sumParts) : commands.length;
+  for (const command of commands) if (isTransaction(command)) return recall(counts, commands, sumParts);
+  return commands.length;
 }
 
 function sumParts(commands: readonly Uint8Array[], depth = 1): number {

@@ -3,7 +3,7 @@
 import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import { LastEntry, recall } from "../../protocol/base/memo.ts";
+import { LastEntry } from "../../protocol/base/memo.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
@@ -167,7 +167,7 @@ export class KvService implements Service {
   readonly accessRules: AccessRules = {
     access: (bytes) => {
       this.#checked.clear();
-      const command = this.#atLevel(recall(this.#checked, bytes, commandIn));
+      const command = this.#atLevel(this.#checked.recall(bytes, commandIn));
       const access = command && accessOf(command, this.#level());
       if (!access || !this.#guard.policy.isActive) return access;
       return { reads: access.reads, writes: access.writes.map(offeredIn) };
@@ -186,7 +186,7 @@ export class KvService implements Service {
     deferred: new Uint8Array(encodeStoreResult(REQUEST_FULL)),
     begin: () => this.#meter.beginRequest(),
     end: () => this.#meter.endRequest(),
-    defers: (bytes) => !this.#meter.takesCommand(!isPlain(bytes)),
+    defers: (bytes) => !this.#meter.takesCommand(bytes, isPlain),
   };
 
   get revision(): number {
@@ -324,7 +324,7 @@ export class KvService implements Service {
   }
 
   #decode(bytes: Uint8Array): StoreCommand | null {
-    const command = recall(this.#checked, bytes, commandIn);
+    const command = this.#checked.recall(bytes, commandIn);
     // The caller may reuse its buffer from now on.
     this.#checked.clear();
     return this.#atLevel(command);

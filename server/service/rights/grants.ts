@@ -20,7 +20,7 @@ import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.t
 import { evictOldest } from "../../../protocol/base/eviction.ts";
 import { Reader } from "../../../protocol/base/layout.ts";
 import { GRANT_PREFIXES_MAX, GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../../protocol/base/limits.ts";
-import { LastEntry, recall } from "../../../protocol/base/memo.ts";
+import { LastEntry } from "../../../protocol/base/memo.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import { type AdministrationResult, administrationRefused } from "../../../protocol/ordering/administration.ts";
@@ -279,7 +279,7 @@ export class Grants {
 
   #sortedIds(): readonly Digest[] {
     const founding = this.#founding === "open" ? [] : this.#founding;
-    return recall(this.#sorted, this.changes, (): readonly Digest[] =>
+    return this.#sorted.recall(this.changes, (): readonly Digest[] =>
       [...new Set([...founding, ...this.#records.keys()])].sort(),
     );
   }

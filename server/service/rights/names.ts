@@ -48,7 +48,7 @@ export class Names {
 
   /** The first `count` wanted keys above `key`, with their names. */
   after(key: string, count: number, wanted = (_: string): boolean => true): (readonly [key: string, name: string])[] {
-    const sorted = recall<Keyed, readonly string[]>(this.#sorted, this.#names, sortKeys);
+    const sorted = this.#sorted.recall(this.#names, sortKeys);
     return firstAbove(sorted, key, count, wanted).map((each) => [each, this.#names.get(each) as string]);
   }
 

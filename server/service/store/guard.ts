@@ -11,7 +11,7 @@ import { bytesOf, type Digest, hex, latin1 } from "../../../protocol/base/bytes.
 import type { ErrorCode } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { LEASES_MAX, LEASES_PER_CLIENT_MAX } from "../../../protocol/base/limits.ts";
-import { LastEntry, recall } from "../../../protocol/base/memo.ts";
+import { LastEntry } from "../../../protocol/base/memo.ts";
 import { NAME_LENGTH_MAX, partyOf, shownName } from "../../../protocol/governance/names.ts";
 import { historyShare, readerLeasesMax, SHORTENING_SHARE } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed } from "../../../protocol/governance/permissions.ts";
@@ -66,7 +66,7 @@ export class Guard implements LeaseAccess {
 
   get policy(): Policy {
     const level = this.#options.level();
-    return level < SINCE.rules ? Policy.NONE : recall(this.#policy, level, this.#readPolicy);
+    return level < SINCE.rules ? Policy.NONE : this.#policy.recall(level, this.#readPolicy);
   }
 
   /** Quotas do not apply in an open cluster, where anyone can create new clients. */

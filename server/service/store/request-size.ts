@@ -6,14 +6,14 @@ import { countItems } from "../../../protocol/base/codec.ts";
 import { COMMAND_ITEMS, REQUEST_ITEMS_MAX, TXN_DEPTH_MAX } from "../../../protocol/base/limits.ts";
 import { isTransaction, outlineOf } from "../../../protocol/store/flat-codec.ts";
 
-/** A command of one byte counts as the most items per byte, so requests up to this size need no count. */
-const UNCOUNTED_BYTES_MAX = REQUEST_ITEMS_MAX / (COMMAND_ITEMS + 2);
-
 /** How many commands are within `REQUEST_ITEMS_MAX`. The first always is, because its own limits bound it. */
 export function countDecodable(commands: readonly Uint8Array[]): number {
-  let bytes = 0;
-  for (const command of commands) bytes += 1 + command.length;
-  if (bytes <= UNCOUNTED_BYTES_MAX || commands.length === 1) return commands.length;
+  if (commands.length === 1) return 1;
+  // Most requests need no count, because an item has at least one byte, and so has an operation.
+  let most = 0;
+  for (const command of commands)
+    most += COMMAND_ITEMS + command.length * (isTransaction(command) ? COMMAND_ITEMS + 2 : 1);
+  if (most <= REQUEST_ITEMS_MAX) return commands.length;
   let left = REQUEST_ITEMS_MAX;
   const count = (command: Uint8Array, depth: number): void => {
     left -= COMMAND_ITEMS + countItems(command);

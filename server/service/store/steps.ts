@@ -2,7 +2,7 @@
 
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
-import { LastEntry, recall } from "../../../protocol/base/memo.ts";
+import { LastEntry } from "../../../protocol/base/memo.ts";
 import { isOperation, isRead, type StoreOperation } from "../../../protocol/store/operations.ts";
 import {
   type Comparison,
@@ -34,7 +34,7 @@ const decodedOf = new LastEntry<StoreCommandOf<"txn">, Transaction>();
 
 /** @throws Refusal if the transaction is invalid or too large */
 export function decodeTransaction(command: StoreCommandOf<"txn">, level: number): Transaction {
-  return recall(decodedOf, command, () => decodeWhole(command, level));
+  return decodedOf.recall(command, () => decodeWhole(command, level));
 }
 
 function decodeWhole(command: StoreCommandOf<"txn">, level: number): Transaction {

@@ -11,7 +11,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
-import { LastEntry, recall } from "../../../protocol/base/memo.ts";
+import { LastEntry } from "../../../protocol/base/memo.ts";
 import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed, partyNamed, type Succession } from "../../../protocol/governance/permissions.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
@@ -212,7 +212,7 @@ export class Usage {
     const successors = this.successors();
     if (parties !== this.#succession.parties || successors !== this.#succession.successors)
       this.#succession = { parties, successors };
-    this.#groups = recall(this.#grouped, this.#succession, this.#groupAll);
+    this.#groups = this.#grouped.recall(this.#succession, this.#groupAll);
     return this.#groups;
   }
 

@@ -141,12 +141,12 @@ export class WorkMeter {
    * Counts the request's next command. False if the request has no effort left for it, which never happens below level
    * 11. A command that counts no work is still taken among the first ones, so that an SDK's puts are never refused.
    */
-  takesCommand(countsWork: boolean): boolean {
+  takesCommand(command: Uint8Array, countsNoWork: (command: Uint8Array) => boolean): boolean {
     const request = this.#request;
     if (request === null) return true;
     const isFree = ++request.commands <= FREE_COMMANDS;
     if (!isFree) request.effort += EFFORT.command;
-    return request.effort <= REQUEST_EFFORT_MAX || (isFree && !countsWork);
+    return request.effort <= REQUEST_EFFORT_MAX || (isFree && countsNoWork(command));
   }
 
   endRequest(): void {

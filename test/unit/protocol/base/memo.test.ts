@@ -6,9 +6,9 @@ afterEach(() => setMemosVerified(false));
 
 test.each(["", 0, null, undefined])("a cleared table has no entry for the key %j", (key) => {
   const last = new LastEntry<unknown, string>();
-  recall(last, "other", () => "stale");
+  last.recall("other", () => "stale");
   last.clear();
-  expect(recall(last, key, () => "fresh")).toBe("fresh");
+  expect(last.recall(key, () => "fresh")).toBe("fresh");
 });
 
 test("only the values that are worth an entry are kept", () => {
@@ -20,6 +20,9 @@ test("only the values that are worth an entry are kept", () => {
 test("verification notices a stale hit", () => {
   const table = new Map([["key", "stale"]]);
   expect(recall(table, "key", () => "fresh")).toBe("stale");
+  const last = new LastEntry<string, string>();
+  last.set("key", "stale");
   setMemosVerified(true);
+  expect(() => last.recall("key", () => "fresh")).toThrow(/stale/);
   expect(() => recall(table, "key", () => "fresh")).toThrow(/stale/);
 });
