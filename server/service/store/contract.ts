@@ -132,6 +132,8 @@ export interface KeyCount {
   scanned: number;
   count: number;
   next: string | null;
+  /** The work beyond counting, in searches of the log. */
+  searched: number;
 }
 
 /** The changes of the store that are still kept. */

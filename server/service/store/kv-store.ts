@@ -63,6 +63,7 @@ import {
   writeSummary,
 } from "./entries.ts";
 import { type Author, KeyIndex } from "./key-index.ts";
+import type { KvStoreOptions } from "./kv-store-options.ts";
 import { keptMsByLimits, limitsExceeded, protectedMs, REMOVED_AGE_MS_MIN, retainedMs } from "./retention.ts";
 import { SavedIndex } from "./saved-index.ts";
 import { Stamps } from "./stamps.ts";
@@ -77,16 +78,6 @@ const STEPS_MIN = 1_000;
 const CHANGE_HEADER_BYTES_MAX = 64 + STAMP_BYTES;
 
 const ENTRY_DISK_BYTES = 32;
-
-export interface KvStoreOptions {
-  readonly state: ServiceState;
-  readonly level: () => number;
-  readonly written: (key: string) => void;
-  /** Whether recent changes are kept even if the history exceeds its limits. */
-  readonly protectsHistory?: () => boolean;
-  /** Whether a party is near its bounds, so that only recent changes are kept. */
-  readonly shortensHistory?: () => boolean;
-}
 
 export class KvStore implements Store, StoreHistory {
   listener: ChangeListener | null = null;
@@ -176,8 +167,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   intern(key: string): string {
-    const slot = this.#keys.slot(key);
-    return slot === undefined ? key : this.#keys.key(slot);
+    return this.#keys.intern(key);
   }
 
   authorOf(key: string): Author | null {
@@ -205,10 +195,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   visit(range: Scan, visit: (key: string, version: Version) => boolean): void {
-    this.#keys.visit(range, (key, slot) => {
-      const version = this.#versions.at(key, slot, this.#revision);
-      return version === null || visit(key, version);
-    });
+    this.#versions.visit(range, this.#revision, visit);
   }
 
   count(range: Scan, { at = this.#revision, keysMax }: { at: number | undefined; keysMax: number }): KeyCount {

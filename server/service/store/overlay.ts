@@ -12,6 +12,14 @@ import type { KeyCount, Scan, Store, StoreHistory, StoreWrite, Version } from ".
 
 export type Found = readonly [key: string, version: Version | null];
 
+interface CountOptions {
+  readonly at: number | undefined;
+  readonly keysMax: number;
+}
+
+/** A changed key makes a count begin again in the store's tree, which takes as long as this many searches. */
+const CHANGED_KEY_SEARCHES = 4;
+
 export class Overlay {
   readonly #store: Store;
   readonly #history: StoreHistory;
@@ -64,17 +72,39 @@ export class Overlay {
   }
 
   /** Counts among the first `keysMax` keys of `scanAll`. */
-  count(range: Scan, { at, keysMax }: { readonly at: number | undefined; readonly keysMax: number }): KeyCount {
-    const seesChanges = at === undefined && this.changes > 0;
-    if (!seesChanges && this.#history.count) return this.#history.count(range, { at, keysMax });
+  count(range: Scan, { at, keysMax }: CountOptions): KeyCount {
+    const changed = at === undefined ? this.#changed : null;
+    if (!changed) return this.#countCommitted(range, { at, keysMax });
+    const total: KeyCount = { scanned: 0, count: 0, next: null, searched: 0 };
+    const addCommitted = (from: string, to: string | null): void => {
+      const part = this.#countCommitted({ from, to, reverse: false }, { at, keysMax: keysMax - total.scanned });
+      total.scanned += part.scanned;
+      total.count += part.count;
+      total.next = part.next;
+    };
+    let { from } = range;
+    for (const [key, version] of entriesIn(changed, range)) {
+      addCommitted(from, key);
+      if (total.scanned === keysMax) return { ...total, next: total.next ?? key };
+      total.scanned += 1;
+      total.searched += CHANGED_KEY_SEARCHES;
+      if (version) total.count += 1;
+      from = `${key}\0`;
+    }
+    addCommitted(from, range.to);
+    return total;
+  }
+
+  #countCommitted(range: Scan, { at, keysMax }: CountOptions): KeyCount {
+    if (this.#history.count) return this.#history.count(range, { at, keysMax });
     let scanned = 0;
     let count = 0;
-    for (const [key, version] of this.scanAll(range, at)) {
-      if (scanned === keysMax) return { scanned, count, next: key };
+    for (const [key, version] of this.#history.scanAll(range, at)) {
+      if (scanned === keysMax) return { scanned, count, next: key, searched: 0 };
       scanned += 1;
       if (version) count += 1;
     }
-    return { scanned, count, next: null };
+    return { scanned, count, next: null, searched: 0 };
   }
 
   put(key: string, value: Uint8Array, lease: string): Version {

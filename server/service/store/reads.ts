@@ -118,10 +118,10 @@ export class Reads {
   count(command: StoreCommandOf<"count">): StoreResultOf<"counted"> {
     const at = this.#at(command.revision);
     const keysMax = Math.min(COUNTED_KEYS_MAX, this.#work.keysLeft);
-    const { scanned, count, next } = this.#view.count(scanOf(command), { at, keysMax });
+    const { scanned, count, next, searched } = this.#view.count(scanOf(command), { at, keysMax });
     // An empty range is answered even if the client is over its limit.
     if (scanned > 0) this.#work.scan(scanned);
-    if (at === undefined ? this.#view.changes > 0 : at < this.#view.committed) this.#work.findVersions(scanned);
+    this.#work.search(searched);
     // The batch's limit has ended the count, so the next key is refused.
     if (next !== null && scanned < COUNTED_KEYS_MAX) this.#work.scan();
     return { type: "counted", revision: at ?? this.#view.revision, next: next === null ? null : bytesOf(next), count };
@@ -143,7 +143,7 @@ export class Reads {
       bytes += version.key.length + (version.value?.length ?? 0) + opened * OPENED_SHARE + this.#stampBytes;
       if (versions.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
       this.#work.returned(change.key);
-      this.#work.report(1);
+      this.#work.slowEntry();
       versions.push(version);
       this.#stamps?.push(wireStamp(change.stamp?.()));
     }
@@ -171,8 +171,7 @@ export class Reads {
         bytes += key.length + (value?.length ?? this.#open(version) * OPENED_SHARE) + this.#stampBytes;
         if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return { entries, next };
         this.#work.returned(key);
-        // A folder costs a new search of the tree, and stamps a slower codec.
-        if (isFolder || this.#stamps) this.#work.report(1);
+        if (isFolder || this.#stamps) this.#work.slowEntry();
         entries.push(this.#entry(key, version, value));
       }
       last = key;

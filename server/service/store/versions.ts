@@ -12,6 +12,8 @@ import { type Content, changeName, KEY_SPACE, readBase, readChange, readStamp } 
 import type { KeyTable } from "./key-table.ts";
 
 const MOD_REVISION_AT = 8;
+/** A count at an older revision compares each key with the next deleted one. */
+const COMPARED_BYTES_PER_SEARCH = 2_048;
 
 export class Versions {
   /** The last revision written before level 2. Null until the first write from level 2 on. */
@@ -41,14 +43,17 @@ export class Versions {
 
   /** See `StoreHistory.count`. A null `at` is the newest revision. */
   count(range: Scan, { at, keysMax }: { readonly at: number | null; readonly keysMax: number }): KeyCount {
-    const counted: KeyCount = { scanned: 0, count: 0, next: null };
+    const counted: KeyCount = { scanned: 0, count: 0, next: null, searched: 0 };
     const visit = (key: string, slot: number): boolean => {
       if (counted.scanned === keysMax) {
         counted.next = key;
         return false;
       }
       counted.scanned += 1;
-      if (at === null || this.#existed(key, slot, at)) counted.count += 1;
+      // A live key has existed ever since its creation, so most keys need no lookup in the log.
+      const isOld = at === null || (this.#keys.versions.get(slot) > 0 && this.#keys.createRevisions.get(slot) <= at);
+      if (at !== null) counted.searched += Number(!isOld) + key.length / COMPARED_BYTES_PER_SEARCH;
+      if (isOld || this.at(key, slot, at) !== null) counted.count += 1;
       return true;
     };
     if (at === null) this.#keys.visit(range, visit);
@@ -56,10 +61,12 @@ export class Versions {
     return counted;
   }
 
-  #existed(key: string, slot: number, revision: number): boolean {
-    // A live key has existed ever since its creation, so most keys need no lookup in the log.
-    if (this.#keys.versions.get(slot) > 0 && this.#keys.createRevisions.get(slot) <= revision) return true;
-    return this.at(key, slot, revision) !== null;
+  /** See `StoreHistory.visit`. `newest` is the store's revision. */
+  visit(range: Scan, newest: number, visit: (key: string, version: Version) => boolean): void {
+    this.#keys.visit(range, (key, slot) => {
+      const version = this.at(key, slot, newest);
+      return version === null || visit(key, version);
+    });
   }
 
   /** `at` is a position in the log. */

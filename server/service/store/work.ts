@@ -8,6 +8,8 @@
  * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
  * 3. From level 11 on, all work also counts as *effort*, which is limited for each request. It is counted even if it is
  *    refused, so no later command of the request begins any.
+ * 4. A batch's effort leaves out a transaction's parts and a page's entries. Ordinary programs reach the other limits
+ *    on those, and a read that is alone in its request is not repeated after BUSY.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -222,10 +224,7 @@ export class Work {
     this.#spend(0);
   }
 
-  /**
-   * Counts a transaction, but not the parts of its inner ones. The batch's bytes already bound all parts, so they count
-   * only for the request.
-   */
+  /** Counts a transaction, but not the parts of its inner ones. */
   validate({
     parts,
     writes,
@@ -241,7 +240,8 @@ export class Work {
   /** Examines one key, with its version. */
   visit({ length }: string): void {
     this.scan();
-    this.#spend(EFFORT.version + length * EFFORT.comparedByte);
+    this.#spendInRequest(EFFORT.version);
+    this.#spend(length * EFFORT.comparedByte);
   }
 
   /** Examines one key, and searches for it among rights or rules. */
@@ -250,7 +250,8 @@ export class Work {
     this.#spend(EFFORT.search + length * EFFORT.copiedByte);
   }
 
-  findVersions(keys: number): void {
+  /** Counts the keys of a count that need a search of the log or tree. */
+  search(keys: number): void {
     this.#spend(keys * EFFORT.version);
   }
 
@@ -274,7 +275,19 @@ export class Work {
 
   /** Counts a key that is loaded with its value, or copied into a result. */
   copyKey({ length }: string): void {
-    this.#spend(EFFORT.entry + length * EFFORT.copiedByte);
+    this.#spendInRequest(EFFORT.entry);
+    this.#spend(length * EFFORT.copiedByte);
+  }
+
+  /** Counts a key of a range whose value is compared. No limit on results bounds these loads in a batch. */
+  compareValue(key: string): void {
+    this.copyKey(key);
+    this.#spendInBatch(EFFORT.load);
+  }
+
+  /** Counts an entry of a page that needs a new search of the tree, or a slower codec. */
+  slowEntry(): void {
+    this.#spendInRequest(EFFORT.row);
   }
 
   /** Counts the entries of a result that is not a page of keys. */
@@ -292,7 +305,7 @@ export class Work {
   }
 
   listed(key: string): void {
-    this.#spend(1 + EFFORT.version);
+    this.#spendInRequest(1 + EFFORT.version);
     this.returned(key);
     this.#cost += KEY_COST;
   }
@@ -318,7 +331,8 @@ export class Work {
     this.#use("readBytes", 0);
     const value = version.value();
     this.#count("readBytes", value.length);
-    this.#spend(EFFORT.load + value.length * EFFORT.copiedByte);
+    this.#spendInRequest(EFFORT.load);
+    this.#spend(value.length * EFFORT.copiedByte);
     return value;
   }
 
@@ -354,10 +368,14 @@ export class Work {
   }
 
   #spend(effort: number): void {
+    this.#spendInBatch(effort);
+    this.#spendInRequest(effort);
+  }
+
+  #spendInBatch(effort: number): void {
     if (this.#request === null) return;
     this.#used.effort += effort;
     this.#left.effort -= effort;
-    this.#spendInRequest(effort);
     if (this.#used.effort > this.#left.effort && this.#exceeds("effort", 0)) this.#refuse("effort", 0);
   }
 

@@ -252,8 +252,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "Transactions 1: a comparison of a range holds when it holds for each key",
     foundBy: "test/unit/service/store/transactions.test.ts",
     file: "server/service/store/comparison.ts",
-    find: "if (!holdsFor(version)) return false;",
-    replace: "return holdsFor(version);",
+    find: "holds = holdsFor(version); return holds;",
+    replace: "holds = holdsFor(version); return false;",
   },
   {
     name: "operations-see-the-old-state",

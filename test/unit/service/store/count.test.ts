@@ -29,13 +29,33 @@ test("the store counts the keys of a scan, and stops at the same key, at every r
       const store = storeAfter(changes);
       const range = { ...bounds, reverse: false };
       for (let at = 0; at <= store.revision; at++) {
-        const counted = store.count(range, { at, keysMax });
+        const { searched: _, ...counted } = store.count(range, { at, keysMax });
         const all = [...store.scanAll(range, at)];
         const seen = all.slice(0, keysMax);
         const count = seen.filter(([, version]) => version).length;
         expect(counted).toEqual({ scanned: seen.length, count, next: all[keysMax]?.[0] ?? null });
       }
     }),
+  );
+});
+
+test("a count inside a transaction sees its changes, and stops at the same key as a scan", () => {
+  fc.assert(
+    fc.property(history, history, bounds, fc.nat(9), (committed, changes, bounds, keysMax) => {
+      const store = storeAfter(committed);
+      const view = new Overlay(store, store);
+      for (const [key, deletes] of new Map(changes.slice(0, 4))) {
+        if (deletes && view.find(key)) view.delete(key);
+        else view.put(key, EMPTY, "");
+      }
+      const range = { ...bounds, reverse: false };
+      const all = [...view.scanAll(range)];
+      const seen = all.slice(0, keysMax);
+      const count = seen.filter(([, version]) => version).length;
+      const next = all[keysMax]?.[0] ?? null;
+      expect(view.count(range, { at: undefined, keysMax })).toMatchObject({ scanned: seen.length, count, next });
+    }),
+    { numRuns: 500 },
   );
 });
 

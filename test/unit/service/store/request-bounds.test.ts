@@ -83,7 +83,20 @@ describe("the effort of a request", () => {
       cluster.requestBy("bob", COMPARES_ALL),
     ];
     const outcomes = cluster.batch(requests, cluster.nowMs).flatMap(resultsIn).map(outcome);
-    expect(outcomes).toEqual([...copies(8, "txn"), ...copies(4, "BUSY"), "txn"]);
+    expect(outcomes).toEqual([...copies(9, "txn"), ...copies(3, "BUSY"), "txn"]);
+  });
+
+  test("leaves a batch as many pages as at level 10", () => {
+    const requests = times(24, () => cluster.requestBy("alice", rangeAt("k/", "k0")));
+    const outcomes = cluster.batch(requests, cluster.nowMs).flatMap(resultsIn).map(outcome);
+    expect(outcomes).toEqual(copies(24, "pageAt"));
+  });
+
+  test("counts no more for counting keys after a write, or at a revision that already had them", () => {
+    const { revision } = cluster.executor;
+    expect(runsOf(cluster, [txn([], [put("k/5", "v"), ...copies(45, count("k/", "k0"))])])).toEqual(["txn 1"]);
+    expect(runsOf(cluster, [txn([], copies(45, count("k/", "k0", revision)))])).toEqual(["txn 1"]);
+    expect(runsOf(cluster, [txn([], copies(45, count("k/", "k0", 1)))])).toEqual(["TXN_TOO_LARGE 1"]);
   });
 
   test("counts the length of the keys whose values are compared", () => {
