@@ -54,7 +54,7 @@ export class Comparisons {
     let holds: boolean | null = null;
     this.#view.visitCommitted(range, (key, version) => {
       this.#work.scan();
-      if (loadsValues) this.#work.compareValue(key);
+      if (loadsValues) this.#work.copyKey(key);
       if (this.#compared === TXN_COMPARED_KEYS_MAX) {
         refuse("TXN_TOO_LARGE", `the comparisons look at more than ${TXN_COMPARED_KEYS_MAX} keys of ranges`);
       }

@@ -127,6 +127,11 @@ export interface HistoryState extends Retention {
   readonly oldest: number;
 }
 
+/**
+ * @internal A count that merges deleted or changed keys compares each key. These many bytes take as long as a search.
+ */
+export const COMPARED_BYTES_PER_SEARCH = 2_048;
+
 /** @internal Of the `scanned` keys, `count` exist. `next` is the first key that was not examined. */
 export interface KeyCount {
   scanned: number;

@@ -8,7 +8,15 @@
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { entriesIn, merged, newTree, type Tree } from "../sorted-tree.ts";
-import type { KeyCount, Scan, Store, StoreHistory, StoreWrite, Version } from "./contract.ts";
+import {
+  COMPARED_BYTES_PER_SEARCH,
+  type KeyCount,
+  type Scan,
+  type Store,
+  type StoreHistory,
+  type StoreWrite,
+  type Version,
+} from "./contract.ts";
 
 export type Found = readonly [key: string, version: Version | null];
 
@@ -16,9 +24,6 @@ interface CountOptions {
   readonly at: number | undefined;
   readonly keysMax: number;
 }
-
-/** A changed key makes a count begin again in the store's tree, which takes as long as this many searches. */
-const CHANGED_KEY_SEARCHES = 4;
 
 export class Overlay {
   readonly #store: Store;
@@ -76,22 +81,28 @@ export class Overlay {
     const changed = at === undefined ? this.#changed : null;
     if (!changed) return this.#countCommitted(range, { at, keysMax });
     const total: KeyCount = { scanned: 0, count: 0, next: null, searched: 0 };
-    const addCommitted = (from: string, to: string | null): void => {
-      const part = this.#countCommitted({ from, to, reverse: false }, { at, keysMax: keysMax - total.scanned });
-      total.scanned += part.scanned;
-      total.count += part.count;
-      total.next = part.next;
-    };
-    let { from } = range;
-    for (const [key, version] of entriesIn(changed, range)) {
-      addCommitted(from, key);
-      if (total.scanned === keysMax) return { ...total, next: total.next ?? key };
+    const take = (key: string, exists: boolean): boolean => {
+      if (total.scanned === keysMax) total.next ??= key;
+      if (total.next !== null) return false;
       total.scanned += 1;
-      total.searched += CHANGED_KEY_SEARCHES;
-      if (version) total.count += 1;
-      from = `${key}\0`;
-    }
-    addCommitted(from, range.to);
+      total.count += Number(exists);
+      total.searched += key.length / COMPARED_BYTES_PER_SEARCH;
+      return true;
+    };
+    const changes = entriesIn(changed, range);
+    let change = changes.next();
+    /** Returns whether the last change that it took has this key. */
+    const takeChangesUpTo = (key: string | null): boolean => {
+      let isChanged = false;
+      for (; !change.done && total.next === null && (key === null || change.value[0] <= key); change = changes.next()) {
+        isChanged = change.value[0] === key;
+        take(change.value[0], change.value[1] !== null);
+        total.searched += 1;
+      }
+      return isChanged;
+    };
+    this.visitCommitted(range, (key) => (takeChangesUpTo(key) ? total.next === null : take(key, true)));
+    takeChangesUpTo(null);
     return total;
   }
 

@@ -6,14 +6,12 @@ import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
 import type { ServiceState } from "../contract.ts";
 import type { ChangeLog } from "./change-log.ts";
-import type { KeyCount, Scan, StoredChange, Version } from "./contract.ts";
+import { COMPARED_BYTES_PER_SEARCH, type KeyCount, type Scan, type StoredChange, type Version } from "./contract.ts";
 import type { CountedEntries } from "./counted-entries.ts";
 import { type Content, changeName, KEY_SPACE, readBase, readChange, readStamp } from "./entries.ts";
 import type { KeyTable } from "./key-table.ts";
 
 const MOD_REVISION_AT = 8;
-/** A count at an older revision compares each key with the next deleted one. */
-const COMPARED_BYTES_PER_SEARCH = 2_048;
 
 export class Versions {
   /** The last revision written before level 2. Null until the first write from level 2 on. */

@@ -8,7 +8,7 @@
  * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
  * 3. From level 11 on, all work also counts as *effort*, which is limited for each request. It is counted even if it is
  *    refused, so no later command of the request begins any.
- * 4. A batch's effort leaves out a transaction's parts and a page's entries. Ordinary programs reach the other limits
+ * 4. A batch's effort leaves out the number of parts, entries and loads. Ordinary programs reach the other limits
  *    on those, and a read that is alone in its request is not repeated after BUSY.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -279,12 +279,6 @@ export class Work {
     this.#spend(length * EFFORT.copiedByte);
   }
 
-  /** Counts a key of a range whose value is compared. No limit on results bounds these loads in a batch. */
-  compareValue(key: string): void {
-    this.copyKey(key);
-    this.#spendInBatch(EFFORT.load);
-  }
-
   /** Counts an entry of a page that needs a new search of the tree, or a slower codec. */
   slowEntry(): void {
     this.#spendInRequest(EFFORT.row);
@@ -368,14 +362,10 @@ export class Work {
   }
 
   #spend(effort: number): void {
-    this.#spendInBatch(effort);
-    this.#spendInRequest(effort);
-  }
-
-  #spendInBatch(effort: number): void {
     if (this.#request === null) return;
     this.#used.effort += effort;
     this.#left.effort -= effort;
+    this.#spendInRequest(effort);
     if (this.#used.effort > this.#left.effort && this.#exceeds("effort", 0)) this.#refuse("effort", 0);
   }
 

@@ -78,18 +78,16 @@ describe("the effort of a request", () => {
   });
 
   test("is bounded for a batch too, and leaves another account its part", () => {
-    const requests = [
-      ...times(12, () => cluster.requestBy("alice", COMPARES_ALL)),
-      cluster.requestBy("bob", COMPARES_ALL),
-    ];
-    const outcomes = cluster.batch(requests, cluster.nowMs).flatMap(resultsIn).map(outcome);
-    expect(outcomes).toEqual([...copies(9, "txn"), ...copies(3, "BUSY"), "txn"]);
+    const long = filled(LEVEL_11, 2_000, (at) => `k/${at}`.padEnd(4_000, "x"));
+    const requests = [...times(40, () => long.requestBy("alice", COMPARES_ALL)), long.requestBy("bob", COMPARES_ALL)];
+    const outcomes = long.batch(requests, long.nowMs).flatMap(resultsIn).map(outcome);
+    expect(outcomes).toEqual([...copies(32, "txn"), ...copies(8, "BUSY"), "txn"]);
   });
 
-  test("leaves a batch as many pages as at level 10", () => {
-    const requests = times(24, () => cluster.requestBy("alice", rangeAt("k/", "k0")));
+  test("leaves a batch as many pages and comparisons of short keys as at level 10", () => {
+    const requests = times(48, (at) => cluster.requestBy("alice", at < 24 ? rangeAt("k/", "k0") : COMPARES_ALL));
     const outcomes = cluster.batch(requests, cluster.nowMs).flatMap(resultsIn).map(outcome);
-    expect(outcomes).toEqual(copies(24, "pageAt"));
+    expect(outcomes).toEqual([...copies(24, "pageAt"), ...copies(24, "txn")]);
   });
 
   test("counts no more for counting keys after a write, or at a revision that already had them", () => {
