@@ -44,6 +44,10 @@ export class LastEntry<K, V> {
   #key: K | undefined = undefined;
   #value: V | undefined = undefined;
 
+  get isEmpty(): boolean {
+    return this.#value === undefined;
+  }
+
   /** Like the function `recall`, whose calls on several kinds of tables cost too much for each key of a batch. */
   recall(key: K, compute: (key: K) => V): V {
     const kept = this.#value;

@@ -182,8 +182,8 @@ export class CommandRunner {
     return count < commands.length ? commands.slice(0, count) : commands;
   }
 
-  #countDecodable({ commands }: Request): number {
-    return this.#service.requestBounds?.countDecodable(commands) ?? commands.length;
+  #countDecodable(request: Request): number {
+    return this.#service.requestBounds?.countDecodable(request) ?? request.commands.length;
   }
 
   /** The cost of the last command's state accesses, beyond that charged for its request and result. */

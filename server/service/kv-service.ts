@@ -324,6 +324,7 @@ export class KvService implements Service {
   }
 
   #decode(bytes: Uint8Array): StoreCommand | null {
+    if (this.#checked.isEmpty) return this.#atLevel(commandIn(bytes));
     const command = this.#checked.recall(bytes, commandIn);
     // The caller may reuse its buffer from now on.
     this.#checked.clear();

@@ -1,4 +1,5 @@
 /** What the library offers to the key-value service, beyond the interface for every service (contract.ts). */
+import type { Request } from "../../protocol/ordering/request.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
@@ -16,8 +17,8 @@ export interface ServiceSpaceUse {
 
 /** @internal Limits for a whole request (docs/internals/store.md, "Bounds of a request"). */
 export interface RequestBounds {
-  /** How many of these commands may be decoded. It depends on their bytes alone. */
-  countDecodable(commands: readonly Uint8Array[]): number;
+  /** How many of its commands may be decoded. It depends on their bytes alone. */
+  countDecodable(request: Pick<Request, "bytes" | "commands">): number;
   /** The result of each further one, from level 11 on. */
   readonly deferred: Uint8Array;
   /** Called before the first command of a request is executed, and after the last. */

@@ -4,16 +4,18 @@
  */
 import { countItems } from "../../../protocol/base/codec.ts";
 import { COMMAND_ITEMS, REQUEST_ITEMS_MAX, TXN_DEPTH_MAX } from "../../../protocol/base/limits.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
 import { isTransaction, outlineOf } from "../../../protocol/store/flat-codec.ts";
 
+/** An empty operation, of one byte, counts as the most items per byte. Requests up to this size need no count. */
+const UNCOUNTED_BYTES_MAX = REQUEST_ITEMS_MAX / (COMMAND_ITEMS + 2);
+
 /** How many commands are within `REQUEST_ITEMS_MAX`. The first always is, because its own limits bound it. */
-export function countDecodable(commands: readonly Uint8Array[]): number {
-  if (commands.length === 1) return 1;
-  // Most requests need no count, because an item has at least one byte, and so has an operation.
-  let most = 0;
-  for (const command of commands)
-    most += COMMAND_ITEMS + command.length * (isTransaction(command) ? COMMAND_ITEMS + 2 : 1);
-  if (most <= REQUEST_ITEMS_MAX) return commands.length;
+export function countDecodable({ bytes, commands }: Pick<Request, "bytes" | "commands">): number {
+  if (bytes.length <= UNCOUNTED_BYTES_MAX || commands.length === 1) return commands.length;
+  // Outside a transaction, a byte is at most one item.
+  if (bytes.length + COMMAND_ITEMS * commands.length <= REQUEST_ITEMS_MAX && !commands.some(isTransaction))
+    return commands.length;
   let left = REQUEST_ITEMS_MAX;
   const count = (command: Uint8Array, depth: number): void => {
     left -= COMMAND_ITEMS + countItems(command);
