@@ -27,8 +27,11 @@ export function lowest(samples: readonly Sample[]): Sample {
   return { heap: least("heap"), buffers: least("buffers") };
 }
 
-/** `windows` begins with the state before the load. "rising" asks for another window. */
-export function judgeGrowth(windows: readonly Sample[]): "flat" | "rising" | "leak" {
+/**
+ * `windows` begins with the state before the load. "rising" asks for another window. A load that `addsWatches` and
+ * ends none may take the heap that they are allowed, but must still become flat.
+ */
+export function judgeGrowth(windows: readonly Sample[], addsWatches = false): "flat" | "rising" | "leak" {
   if (windows.length <= WINDOWS_MIN) return "rising";
   const [first, last] = [windows[0], windows.at(-1)] as [Sample, Sample];
   const rose = (kind: keyof Sample, back: number): boolean =>
@@ -36,7 +39,8 @@ export function judgeGrowth(windows: readonly Sample[]): "flat" | "rising" | "le
   const rising = KINDS.filter((kind) => rose(kind, 2));
   if (rising.length === 0) return "flat";
   const isSteady = windows.length > 2 * WINDOWS_MIN;
-  const exceeds = rising.some((kind) => rose(kind, 1) && last[kind] - first[kind] > ALLOWED[kind]);
+  const bounded = rising.filter((kind) => kind !== "heap" || !addsWatches);
+  const exceeds = bounded.some((kind) => rose(kind, 1) && last[kind] - first[kind] > ALLOWED[kind]);
   return (isSteady && exceeds) || windows.length > WINDOWS_MAX ? "leak" : "rising";
 }
 

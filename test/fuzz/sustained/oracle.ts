@@ -103,7 +103,7 @@ async function sustain(
       while (samples.length < WINDOW_SAMPLES) samples.push(await sleep(SAMPLE_PAUSE_MS).then(() => target.sample()));
       for (const [replica, windows] of histories.entries())
         windows.push(lowest(samples.map((each) => each[replica] as Sample)));
-      const verdicts = histories.map(judgeGrowth);
+      const verdicts = histories.map((each) => judgeGrowth(each, load.subject === "watches" && !load.reusesNumbers));
       if (verdicts.includes("leak")) return outcome("memory keeps growing", verdicts.indexOf("leak"));
       if (!verdicts.includes("rising")) return outcome(null);
     }
