@@ -2,7 +2,6 @@
 
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
-import { LastEntry } from "../../../protocol/base/memo.ts";
 import { isOperation, isRead, type StoreOperation } from "../../../protocol/store/operations.ts";
 import {
   type Comparison,
@@ -26,18 +25,8 @@ export interface Transaction {
 
 export type Step = StoreOperation | Transaction;
 
-/**
- * The permission check and execution both decode the transaction. One that is valid at a level stays valid, and the
- * same, at all higher ones.
- */
-const decodedOf = new LastEntry<StoreCommandOf<"txn">, Transaction>();
-
 /** @throws Refusal if the transaction is invalid or too large */
 export function decodeTransaction(command: StoreCommandOf<"txn">, level: number): Transaction {
-  return decodedOf.recall(command, () => decodeWhole(command, level));
-}
-
-function decodeWhole(command: StoreCommandOf<"txn">, level: number): Transaction {
   const { txnParts, txnDepth } = storeLimitsAt(level);
   let parts = 0;
   const decode = ({ conditions, success, failure }: StoreCommandOf<"txn">, depth: number): Transaction => {
