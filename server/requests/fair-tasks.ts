@@ -102,7 +102,7 @@ export class FairTasks<T> {
       lane = new TaskLane(client, this.#pauseEndUs);
       this.#lanes.set(client, lane);
     }
-    lane.push({ task, lane, next: null, ...size });
+    lane.push({ task, lane, next: null, cost: size.cost, bytes: size.bytes });
     this.#total.requests++;
     this.#total.bytes += size.bytes;
     lane.bytes += size.bytes;

@@ -36,7 +36,7 @@ import { LeasedStore } from "./store/leased-store.ts";
 import { Leases } from "./store/leases.ts";
 import { PartyCommands } from "./store/party-commands.ts";
 import { isPlain, PlainCommands } from "./store/plain-commands.ts";
-import { answered, REQUEST_FULL, refused } from "./store/refusal.ts";
+import { answered, REQUEST_FULL, Refusal, refused } from "./store/refusal.ts";
 import { countDecodable } from "./store/request-size.ts";
 import { WorkMeter } from "./store/work.ts";
 import type { RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
@@ -293,8 +293,14 @@ export class KvService implements Service {
     const command = this.#decode(bytes);
     this.#meter.beginCommand();
     if (command === null) return MALFORMED;
-    const outcome = answered(() => rowOf(command).query?.(this.#parts, command));
-    return outcome ? encoded(outcome) : null;
+    // Not `answered`, which would allocate a closure for each get.
+    try {
+      const outcome = rowOf(command).query?.(this.#parts, command);
+      return outcome ? encoded(outcome) : null;
+    } catch (error) {
+      if (error instanceof Refusal) return encoded(error.result);
+      throw error;
+    }
   }
 
   /**
