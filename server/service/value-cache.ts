@@ -55,11 +55,16 @@ export class ValueCache {
     const young = this.#young.get(key);
     if (young) return young;
     const old = this.#old.get(key);
-    if (old) this.set(key, old);
+    // A large value has its own memory. A cache that holds only a few would otherwise copy one for each read.
+    if (old) this.#keep(key, old, { isOwned: old.length > PACKED_BYTES_MAX });
     return old;
   }
 
   set(key: string, value: Uint8Array): void {
+    this.#keep(key, value, { isOwned: false });
+  }
+
+  #keep(key: string, value: Uint8Array, { isOwned }: { readonly isOwned: boolean }): void {
     const bytes = key.length + value.length + ENTRY_BYTES;
     if (bytes > this.#generationBytesMax) {
       this.delete(key);
@@ -71,7 +76,7 @@ export class ValueCache {
       this.#youngBytes = 0;
       this.#arena = new Arena();
     }
-    this.#young.set(key, this.#arena.copy(value));
+    this.#young.set(key, isOwned ? value : this.#arena.copy(value));
     this.#youngBytes += bytes;
   }
 

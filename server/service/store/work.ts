@@ -71,9 +71,12 @@ const EFFORT = {
   comparedByte: 1 / 1_024,
   copiedByte: 1 / 128,
   keyByte: 1 / 64,
+  /** Further effort for a byte of a deleted key beyond `SHORT_KEY_BYTES`, which each search of an index compares. */
+  longKeyByte: 1 / 40,
   /** Any command beyond `FREE_COMMANDS`. */
   command: 32,
 } as const;
+const SHORT_KEY_BYTES = 256;
 /** The most commands that the SDK sends in one request. */
 const FREE_COMMANDS = 1_024;
 
@@ -317,7 +320,7 @@ export class Work {
 
   remove({ length }: string): void {
     this.#useKeys(this.#deletionKeys);
-    this.#spend(length * EFFORT.keyByte);
+    this.#spend(length * EFFORT.keyByte + Math.max(0, length - SHORT_KEY_BYTES) * EFFORT.longKeyByte);
     this.#cost += COMMAND_COST;
   }
 

@@ -87,6 +87,14 @@ describe("the value cache", () => {
     expect(latin1(cache.get("used") ?? new Uint8Array(0))).toBe("x");
   });
 
+  test("does not copy a large value again when reads alternate between the generations", () => {
+    const cache = new ValueCache(30_000);
+    for (const key of ["a", "b"]) cache.set(key, new Uint8Array(10_000));
+    const first = cache.get("a");
+    expect(cache.get("b")).toHaveLength(10_000);
+    expect(cache.get("a")).toBe(first);
+  });
+
   test("does not cache an oversized value, and drops the value that it replaces", () => {
     const cache = new ValueCache(2_000);
     cache.set("a", bytesOf("small"));

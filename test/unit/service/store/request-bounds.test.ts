@@ -157,6 +157,13 @@ test("the largest commands of their kinds fit into the effort of a request", () 
   expect(runsOf(cluster, copies(REQUEST_COMMANDS_MAX, rangeAt("a", "b")))).toEqual([`pageAt ${REQUEST_COMMANDS_MAX}`]);
 });
 
+test("a request deletes only about 3,000 keys of 4 KiB", () => {
+  const deletions = copies(8, deleteRange("k/", "k0"));
+  const longKeys = (level: number) => filled(level, 4_096, (at) => `k/${at}`.padEnd(4_096, "x"));
+  expect(runsOf(longKeys(LEVEL_11), deletions)).toEqual(["deletedRange 5", "BUSY 3"]);
+  expect(runsOf(longKeys(LEVEL_10), deletions)).toEqual(["deletedRange 8"]);
+});
+
 describe("the commands beyond a request's items", () => {
   test("get BUSY from level 11 on, and an unordered request with any is declined at every level", () => {
     const commands = [...copies(30, GETS), put("late", "1")];
