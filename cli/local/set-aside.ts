@@ -2,10 +2,22 @@
  * Moves the stores of a stopped replica aside, so that it fetches everything from the others at its next start
  * (protocol section 4, "Lost journal", and section 6). Nothing is deleted.
  */
-import { existsSync, lstatSync, mkdirSync, readdirSync, realpathSync, renameSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  realpathSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
+import { mountInTheWay } from "../../platform/mount-points.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isLocked, NOT_REPORTED } from "../../server/config.ts";
+import { usageError } from "../terminal/exit.ts";
 import { giveToOwnerOf } from "./owner.ts";
 
 const ASIDE = "aside";
@@ -35,8 +47,11 @@ export async function refuseLocked(dataDir: string): Promise<void> {
   }
 }
 
-/** Moves the stores into a new `aside/recover-N` in the data directory. Call `refuseLocked` first. */
-export function setStoresAside(dataDir: string): SetAside {
+/**
+ * Moves all stores or none into a new `aside/recover-N` in the data directory. Call `refuseLocked` first.
+ * @throws CommandExit (usage) if a mount point prevents it
+ */
+export function setStoresAside(dataDir: string, rename: (from: string, to: string) => void = renameSync): SetAside {
   const aside = join(dataDir, ASIDE);
   mkdirSync(aside, { recursive: true, mode: 0o700 });
   const used = readdirSync(aside).map((name) => Number(/^recover-(\d{1,9})$/.exec(name)?.[1] ?? 0));
@@ -46,8 +61,34 @@ export function setStoresAside(dataDir: string): SetAside {
   const note = join(path, NOT_REPORTED);
   writeFileSync(note, "", { mode: 0o600 });
   giveToOwnerOf(dataDir, [aside, path, note]);
-  const moved = storesIn(dataDir);
+  const moved: string[] = [];
   // Move the journal first, so that after a crash here the replica knows that its votes are lost.
-  for (const store of moved) renameSync(join(dataDir, store), join(path, store));
+  for (const store of storesIn(dataDir)) {
+    try {
+      rename(join(dataDir, store), join(path, store));
+      moved.push(store);
+    } catch (error) {
+      // The journal returns last, for the same reason.
+      for (const each of moved.reverse()) rename(join(path, each), join(dataDir, each));
+      rmSync(note);
+      rmdirSync(path);
+      throw withMountNamed(error, { store: join(dataDir, store), aside });
+    }
+  }
   return { path, moved };
+}
+
+function withMountNamed(error: unknown, { store, aside }: { store: string; aside: string }): unknown {
+  const obstacle = mountInTheWay(error);
+  if (!obstacle) return error;
+  const why =
+    obstacle === "source"
+      ? `${store} is a mount point, so it cannot be moved aside`
+      : `${aside} is on another mount than ${store}, so the stores cannot be moved there`;
+  // An old journal that returns at the next boot would lack the votes that the replica has sent since.
+  const todo =
+    obstacle === "source"
+      ? "unmount it permanently (its volume keeps the old data, and must not be mounted there again)"
+      : "make it a plain directory in the data directory";
+  return usageError(`${why}, and nothing was changed; ${todo}, then run this again`);
 }

@@ -5,7 +5,8 @@
  */
 
 import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
+import { mountInTheWay } from "../../platform/mount-points.ts";
 import { syncFile, syncPath } from "../../platform/sync.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -183,7 +184,7 @@ class DataDirectory implements Directory {
 
   /** A repair renames the store, so no other server may have it open. The journal's lock covers all stores. */
   async #refuseLocked(place: StoreName): Promise<void> {
-    // If the lock cannot be tested, as without hard links, the repair goes ahead.
+    // If the lock cannot be tested, as without links, the repair goes ahead.
     const locked = place === "journal" && (await isLockedElsewhere(this.#path, place).catch(() => false));
     if (locked) throw lockedError(place, join(this.#path, place));
   }
@@ -265,7 +266,10 @@ class DataDirectory implements Directory {
 
   async #rename(from: string, to: string): Promise<void> {
     await this.#try("written", async () => {
-      await rename(join(this.#path, from), join(this.#path, to));
+      const [source, target] = [join(this.#path, from), join(this.#path, to)];
+      await rename(source, target).catch((cause: unknown) => {
+        throw withMountNamed(cause, { source, target });
+      });
       await syncPath(this.#path);
     });
   }
@@ -288,4 +292,13 @@ class DataDirectory implements Directory {
       cause,
     );
   }
+}
+
+function withMountNamed(cause: unknown, { source, target }: { source: string; target: string }): unknown {
+  const obstacle = mountInTheWay(cause);
+  if (!obstacle) return cause;
+  const mount = obstacle === "source" ? source : dirname(target);
+  const why = `${source} cannot be moved to ${target}, because ${mount} is on its own mount`;
+  const todo = "replace that mount with a plain directory that has the same files, then start the replica again";
+  return new QuorateError("STORAGE_FAILED", `${why}; ${todo}`, {}, cause);
 }

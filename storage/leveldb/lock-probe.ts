@@ -1,12 +1,12 @@
 /** Checks whether a server has a store open, without opening or changing the store. */
 
-import { existsSync, linkSync, mkdtempSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, linkSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { Level } from "level";
 import { isLockedHere } from "./own-locks.ts";
 
 /**
- * Opens an empty database whose lock file is a hard link to the store's: LevelDB locks the file, not its name. The
+ * Opens an empty database whose lock file is a link to the store's: LevelDB locks the file, not its name. The
  * store must not be open in this process, or it would lose its lock.
  */
 export async function isLocked(dataDir: string, store: string): Promise<boolean> {
@@ -19,7 +19,7 @@ export async function isLockedElsewhere(dataDir: string, store: string): Promise
   if (!existsSync(lock)) return false;
   const probe = mkdtempSync(join(dataDir, ".lock-probe-"));
   try {
-    linkSync(lock, join(probe, "LOCK"));
+    linkTo(resolve(lock), join(probe, "LOCK"));
     const level = new Level(probe);
     try {
       await level.open();
@@ -33,5 +33,14 @@ export async function isLockedElsewhere(dataDir: string, store: string): Promise
     }
   } finally {
     rmSync(probe, { recursive: true, force: true });
+  }
+}
+
+/** A hard link cannot reach a store on another file system. On Windows, a symbolic link needs a privilege. */
+function linkTo(target: string, path: string): void {
+  try {
+    symlinkSync(target, path);
+  } catch {
+    linkSync(target, path);
   }
 }
