@@ -11,6 +11,7 @@ import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
+import { withLoadingCommands } from "../import/other-cluster.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
 import type { Source } from "../import/sources.ts";
 import { argumentBytes, bytesOption } from "../input/exact-arguments.ts";
@@ -129,7 +130,9 @@ export function importCommand(io: Io): Command {
         const imported = await copy(kv, arrival).finally(() => arrival.tellLeftOut());
         return { ...imported, leftOut: arrival.leftOut.count, ...(arrival.incomplete ? { incomplete: true } : {}) };
       };
-      const imported = await withKv(globals, io, run, { timeoutMs: IMPORT_TIMEOUT_MS });
+      const imported = await withKv(globals, io, run, { timeoutMs: IMPORT_TIMEOUT_MS }).catch((error: unknown) => {
+        throw withLoadingCommands(error, { io, command, file });
+      });
       await writeOut(io, importText(format, { ...imported, elapsedMs: performance.now() - started }));
     });
 }

@@ -3,6 +3,7 @@ import { Command, Option } from "commander";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
+import { withLoadingCommands } from "../import/other-cluster.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
@@ -68,7 +69,11 @@ export function restoreCommand(io: Io): Command {
       const { revision, keepNew = false } = options;
       if ((file === undefined) === (revision === undefined)) throw usageError("specify either a file or --revision");
       const { earlierFile, earlierRevision } = await import("../restore/earlier.ts");
-      const saved = file === undefined ? null : await earlierFile(io, globals, { file, prefix, keepNew });
+      const explain = (error: unknown): never => {
+        throw withLoadingCommands(error, { io, command, file });
+      };
+      const saved =
+        file === undefined ? null : await earlierFile(io, globals, { file, prefix, keepNew }).catch(explain);
       await withKv(globals, io, async (kv) => {
         const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint));
         // A wrong file or a mistyped prefix would otherwise delete every key.

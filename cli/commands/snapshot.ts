@@ -200,6 +200,7 @@ function dumpCommand(io: Io): Command {
   return new Command("dump")
     .description("print the settings, grants, names and keys in a snapshot file as JSON lines")
     .argument("<file>", "file that kv snapshot save or salvage wrote, a pipe, or - for stdin")
+    .option("--any-cluster", "ignore --cluster and $KV_CLUSTER, and trust the cluster file in the snapshot")
     .addHelpText(
       "after",
       helpTail({
@@ -215,13 +216,13 @@ function dumpCommand(io: Io): Command {
         examples: ["kv snapshot dump backup.qsnap --cluster cluster.json > backup.jsonl"],
       }),
     )
-    .action(async (path: string, _options: object, command: Command) => {
+    .action(async (path: string, options: { anyCluster?: true }, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
       const { knownViews, withVerified } = await import("../snapshot/verified.ts");
       const { sizeText, warningsText } = await import("../snapshot/text.ts");
       const { writeDump } = await import("../snapshot/dump.ts");
-      const choice = namedCluster(globals);
+      const choice = options.anyCluster ? null : namedCluster(globals);
       const known = choice && (await knownViews(choice));
       await withVerified(io, { file: path, known }, async (snapshot) => {
         const { summary } = snapshot;

@@ -131,11 +131,13 @@ function clusterIn(bytes: Uint8Array, options: FrameOptions): { clusterFile: Clu
     const cluster = clusterOf(options.crypto, clusterFile);
     if (!options.clusterFile) return { clusterFile, cluster };
     const expected = clusterOf(options.crypto, options.clusterFile);
+    if (expected.id !== cluster.id) {
+      const why = `it belongs to cluster id ${shortId(cluster.id)}, not to ${shortId(expected.id)} as originally founded`;
+      throw new QuorateError("SNAPSHOT_INVALID", why, { otherCluster: true });
+    }
     if (expected.genesis !== cluster.genesis) {
       throw snapshotInvalid(
-        expected.id === cluster.id
-          ? `the specified cluster file differs from the one in the snapshot: ${editsOf(clusterFile, options.clusterFile)}`
-          : `it belongs to cluster id ${shortId(cluster.id)}, not to ${shortId(expected.id)} as originally founded`,
+        `the specified cluster file differs from the one in the snapshot: ${editsOf(clusterFile, options.clusterFile)}`,
       );
     }
     return { clusterFile: options.clusterFile, cluster: expected };

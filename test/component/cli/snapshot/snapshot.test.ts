@@ -360,6 +360,20 @@ describe("founding a cluster from a snapshot", () => {
     expect(genesis).not.toBe(clusterOf(nodeCrypto, elsewhere).genesis);
   });
 
+  test("kv restore refuses another cluster's snapshot with the commands that load it, and keeps its options", async () => {
+    await write();
+    await kv(["init", "--dir", folder.in("other")]);
+    const env = { KV_CLUSTER: folder.in("other/cluster.json") };
+    const refused = await kv(["restore", path, "--dry-run", "--prefix", "a  b/"], { env });
+    expect(refused.code).toBe(2);
+    expect(refused.err).toContain(
+      " --any-cluster > s.jsonl && kv restore s.jsonl --dry-run --prefix 'a '' b/'` [SNAPSHOT_INVALID]",
+    );
+    expect((await kv(["snapshot", "dump", path], { env })).code).toBe(2);
+    const dumped = await kv(["snapshot", "dump", path, "--any-cluster"], { env });
+    expect(dumped).toMatchObject({ code: 0, out: expect.stringContaining('"type":"key"') });
+  });
+
   test("kv init --from-snapshot creates nothing if the snapshot is not from the specified cluster", async () => {
     await write();
     writeFileSync(folder.in("own.json"), clusterFileText(clusterFile));
