@@ -3,7 +3,7 @@
  * names.
  */
 import { tmpdir } from "node:os";
-import { diskSpaceSync } from "../../platform/disk-space.ts";
+import { diskSpaceSync, FEW_INODES, lacksInodes, usableBytes } from "../../platform/disk-space.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { inScratchFolder } from "./scratch-folder.ts";
@@ -38,9 +38,10 @@ async function inFirstOf<T>(parents: readonly string[], task: Task<T>): Promise<
       return await inScratchFolder(parent, (folder) => task(folder, commit));
     } catch (error) {
       const { code, syscall } = error as NodeJS.ErrnoException;
-      if (error instanceof QuorateError && error.detail.store === "scratch") failures.push(error.message);
+      const note = lacksInodes(parent) ? ` (${FEW_INODES})` : "";
+      if (error instanceof QuorateError && error.detail.store === "scratch") failures.push(error.message + note);
       else if (!isCommitted && (syscall === "mkdtemp" || NO_SPACE.includes(code)))
-        failures.push(`${parent} cannot be written ${systemCause(error)}`);
+        failures.push(`${parent} cannot be written ${systemCause(error)}${note}`);
       else throw error;
       if (isCommitted) break;
     }
@@ -51,8 +52,7 @@ async function inFirstOf<T>(parents: readonly string[], task: Task<T>): Promise<
 
 function freeBytes(directory: string): number {
   try {
-    const { bavail, bsize } = diskSpaceSync(directory);
-    return bavail * bsize;
+    return usableBytes(diskSpaceSync(directory));
   } catch {
     return 0;
   }

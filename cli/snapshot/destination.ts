@@ -3,6 +3,8 @@ import { createReadStream, createWriteStream, realpathSync, type Stats, statSync
 import { rename } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { refuseProtectedFile } from "../input/protected-files.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { inTmpdir } from "../local/scratch-space.ts";
@@ -55,5 +57,26 @@ export async function deliver<T>(io: Io, to: Destination, save: (file: string) =
     else for await (const chunk of createReadStream(file)) await writeOut(io, chunk as Uint8Array);
     return saved;
   };
-  return await (to.type === "file" ? inScratchFolder(dirname(resolve(to.path)), saveIn) : inTmpdir(saveIn));
+  if (to.type !== "file") return await inTmpdir(saveIn);
+  const folder = dirname(resolve(to.path));
+  try {
+    return await inScratchFolder(folder, saveIn);
+  } catch (error) {
+    throw withFullDiskNamed(error, folder);
+  }
+}
+
+/** Says that the local disk is full, and not a replica's. The code stays, because the exit code follows from it. */
+function withFullDiskNamed(error: unknown, folder: string): unknown {
+  const { code, syscall } = (error ?? {}) as NodeJS.ErrnoException;
+  const note = lacksInodes(folder) ? ` (${FEW_INODES})` : "";
+  const todo = "free some space, or specify a file on another disk";
+  if (error instanceof QuorateError && error.detail.store === "scratch") {
+    return new QuorateError(error.code, `${error.message}${note}; ${todo}`, error.detail, error);
+  }
+  if (code !== "ENOSPC" && code !== "EDQUOT") return error;
+  const why = code === "EDQUOT" ? `the disk quota for ${folder} is exceeded` : `the disk that holds ${folder} is full`;
+  const needs = "saving and verifying a snapshot needs twice its size";
+  const message = `${why}${note}, so no snapshot was written; ${needs}; ${todo} [${code}]`;
+  return Object.assign(new Error(message, { cause: error }), { code, syscall });
 }

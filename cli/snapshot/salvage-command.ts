@@ -1,6 +1,7 @@
 /** Implements `kv snapshot salvage`: checks its arguments, writes the file, and reports what is proven. */
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { dirname, resolve, sep } from "node:path";
+import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -59,7 +60,8 @@ function explained(error: unknown, destination: Destination, { dataDir }: Server
   if (destination.type === "file" && (code === "ENOSPC" || code === "EDQUOT" || code === "STORAGE_FULL")) {
     const folder = dirname(resolve(destination.path));
     const todo = `it needs up to three times the size of ${dataDir}; free some space, or specify a file on another disk`;
-    return new QuorateError("STORAGE_FAILED", `the disk that holds ${folder} is full: ${todo}`, {}, error);
+    const note = lacksInodes(folder) ? ` (${FEW_INODES})` : "";
+    return new QuorateError("STORAGE_FAILED", `the disk that holds ${folder} is full${note}: ${todo}`, {}, error);
   }
   if (code !== "STORAGE_DAMAGED") return error;
   const why = `${dataDir} is damaged, or belongs to a service other than the key-value store (${message?.split(";")[0]})`;

@@ -1,5 +1,6 @@
 /** The host's interface for health checks and reports (process/host.ts). */
 
+import type { DiskShortage } from "../../platform/disk-space.ts";
 import type { Alarm, TransferProgress } from "../../protocol/status.ts";
 import type { DiskUse, Storage } from "../../storage/base/contract.ts";
 import type { Views } from "../membership/views.ts";
@@ -15,6 +16,8 @@ export interface HostView {
   readonly alarms: readonly Alarm[];
   /** True if the disk is full or below `diskReserveBytes`, so commands that add to the state are refused. */
   diskLow: boolean;
+  /** What the alarm of a low disk names. */
+  set diskLowOn(shortage: DiskShortage);
   checkHeap(): void;
   checkInvitations(): void;
   /** Reports, in the alarm and the log, that the replica votes again after a repair or a rollback. */

@@ -139,6 +139,7 @@ export class Monitor {
     if (this.#checkingDisk) return;
     this.#checkingDisk = true;
     this.#host.diskLow = await this.#disk.during("stat", null, this.#reserve.isTouched());
+    this.#host.diskLowOn = this.#reserve.shortage;
     this.#checkingDisk = false;
     const { stage, diskLow } = this.#host;
     if (stage.type === "replica") stage.replica.archive.reclaim.guard(diskLow, this.#reserve.freeBytes);

@@ -1,5 +1,6 @@
 /** The parts of a host (host.ts), the events that its stages receive, and how a stage ends. */
 
+import type { DiskShortage } from "../../platform/disk-space.ts";
 import type { GcTrigger } from "../../platform/gc-trigger.ts";
 import type { Rejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -85,7 +86,8 @@ export interface HostParts {
   readonly openIntakeStage?: OpenIntakeStage;
   readonly logger: DriverLogger;
   readonly observer: DriverObserver;
-  readonly hasSpace: () => Promise<boolean>;
+  /** What the disk lacks for a replica to resume after it was full. */
+  readonly diskShortage: () => Promise<DiskShortage | null>;
   readonly probeDisk: () => Promise<void>;
   /** Installs the state with which the cluster begins, if necessary. See `foundOrigin` for the results. */
   readonly found?: (storage: Storage) => Promise<"ready" | "installed" | "gone">;

@@ -15,6 +15,7 @@
  * 3. A problem that the host cannot repair is fatal: a failed sync, a broken invariant, repeated damage.
  */
 
+import type { DiskShortage } from "../../platform/disk-space.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
@@ -131,6 +132,10 @@ export class Host implements HostView {
 
   get diskLow(): boolean {
     return this.#disk.low || this.#diskFull;
+  }
+
+  set diskLowOn(shortage: DiskShortage) {
+    this.#disk.lowOn = shortage;
   }
 
   checkHeap(): void {
@@ -397,13 +402,13 @@ export class Host implements HostView {
   }
 
   async #waitForSpace(error: unknown): Promise<void> {
-    const { logger, hasSpace } = this.#parts;
+    const { logger } = this.#parts;
     this.#stage = { type: "full" };
     this.#disk.filled(error, "waits");
     this.#resolveStart();
     // Under a quota the system may report free space although writes fail, so every attempt is preceded by a pause.
     do await this.#interruption.pause(SPACE_INTERVAL_US);
-    while (!this.#interruption.stopped && !(await hasSpace()));
+    while (!this.#interruption.stopped && !(await this.#disk.hasSpace()));
     if (!this.#interruption.stopped) logger.info({}, "disk space is available again");
   }
 

@@ -1,5 +1,5 @@
 /** Gives the host (host.ts) the real disk, network, clock and threads. */
-import { diskSpace } from "../../platform/disk-space.ts";
+import { type DiskShortage, diskSpace, shortageOf } from "../../platform/disk-space.ts";
 import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { voteEvidenceText } from "../../protocol/proofs/vote-evidence.ts";
@@ -26,9 +26,6 @@ import { observerOf } from "./observer.ts";
 import type { OwnPorts } from "./own-ports.ts";
 import type { ProcessParts } from "./process-parts.ts";
 import { linksOptions } from "./replica-links.ts";
-
-/** The free space required to resume writing after the disk was full. */
-const SPACE_BYTES_MIN = 64 * 1024 * 1024;
 
 /** Parts that a test may replace with ones that misbehave. */
 export interface ServerParts {
@@ -100,7 +97,7 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
       evidence.add(found, voteEvidenceText(cluster.genesis, host.views.chain, found)),
     ),
     incarnated: (_, executor) => logNames.use(executor.governed.names, host.views),
-    hasSpace: () => hasSpace(dataDir),
+    diskShortage: () => diskShortage(dataDir),
     probeDisk: () => disk.probe(),
     heap,
     garbage: new GcTrigger(),
@@ -111,12 +108,11 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
   return host;
 }
 
-/** Returns true if the free space cannot be read, so that the next write attempt decides. */
-async function hasSpace(directory: string): Promise<boolean> {
+/** Null also if the free space cannot be read, so that the next write attempt decides. */
+async function diskShortage(directory: string): Promise<DiskShortage | null> {
   try {
-    const { bavail, bsize } = await diskSpace(directory);
-    return bavail * bsize >= SPACE_BYTES_MIN;
+    return shortageOf(await diskSpace(directory));
   } catch {
-    return true;
+    return null;
   }
 }

@@ -6,18 +6,17 @@
 
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { diskSpaceSync } from "../../platform/disk-space.ts";
+import { type DiskShortage, diskSpaceSync, FEW_INODES, shortageOf } from "../../platform/disk-space.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { damaged, failed, type StoreName } from "../base/byte-store.ts";
 import { textOf } from "../base/files.ts";
 
 const MIB = 1024 * 1024;
-/** Below this much free space, a failed write is attributed to a full disk. */
-const SPACE_BYTES = 64 * MIB;
 /** The size of a test write, equal to LevelDB's largest. Needed because free space does not reflect disk quotas. */
 const TRIED_MIB = 16;
 /** The name of the file for the test write. LevelDB ignores files with this name. */
 const TRIED_FILE = "room";
+const NO_SPACE: readonly string[] = ["ENOSPC", "EDQUOT"];
 
 /** abstract-level wraps LevelDB's own error in `cause`. */
 function levelCause(error: unknown): { code: string; text: string } {
@@ -49,14 +48,20 @@ function tryWriting(directory: string, mebibytes: number): string {
   }
 }
 
-function isFull(directory: string): boolean {
+function measuredShortage(directory: string): DiskShortage | null {
   try {
-    const { bavail, bsize } = diskSpaceSync(directory);
-    if (bavail * bsize < SPACE_BYTES) return true;
-    return ["ENOSPC", "EDQUOT"].includes(tryWriting(directory, TRIED_MIB));
+    return shortageOf(diskSpaceSync(directory));
+  } catch {
+    return null;
+  }
+}
+
+function shortageIn(directory: string): DiskShortage | null {
+  try {
+    return measuredShortage(directory) ?? (NO_SPACE.includes(tryWriting(directory, TRIED_MIB)) ? "bytes" : null);
   } catch {
     // If the probe fails, the disk is not known to be full.
-    return false;
+    return null;
   }
 }
 
@@ -106,13 +111,13 @@ export function systemError(
   { store, path, what }: { store: StoreName; path: string; what: string },
   cause: unknown,
 ): QuorateError {
-  if (!["ENOSPC", "EDQUOT"].includes(errnoOf(cause)) && !isFull(path)) {
-    return failed(store, `${what} (${levelCause(cause).text})`, cause);
-  }
+  const shortage = NO_SPACE.includes(errnoOf(cause)) ? (measuredShortage(path) ?? "bytes") : shortageIn(path);
+  if (!shortage) return failed(store, `${what} (${levelCause(cause).text})`, cause);
+  const full = shortage === "bytes" ? "is full" : `is full (${FEW_INODES})`;
   return new QuorateError(
     "STORAGE_FULL",
-    `the disk under the ${store} store is full: no writes are acknowledged until space is freed`,
-    { store },
+    `the disk under the ${store} store ${full}: no writes are acknowledged until space is freed`,
+    { store, shortage },
     cause,
   );
 }

@@ -5,7 +5,7 @@
 import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
 import { mkdir, open, readdir, rm, stat } from "node:fs/promises";
 import { promisify } from "node:util";
-import { diskSpace } from "../../platform/disk-space.ts";
+import { diskSpace, usableBytes } from "../../platform/disk-space.ts";
 import { syncFile, syncPath } from "../../platform/sync.ts";
 import { exists } from "../base/files.ts";
 import { isUnreadable, systemError } from "./errors.ts";
@@ -72,8 +72,8 @@ export const NODE_SYSTEM: ValueSystem = {
   link: linkOrCopy,
   remove: (path) => rm(path, { recursive: true, force: true }),
   async freeBytes(directory) {
-    const { bavail, blocks, bsize } = await diskSpace(directory);
-    return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
+    const space = await diskSpace(directory);
+    return space.blocks === 0 ? Number.POSITIVE_INFINITY : usableBytes(space);
   },
   isUnreadable,
   systemError,

@@ -264,7 +264,7 @@ export class Machine {
         new Promise((resolve) =>
           this.parts.scheduler.after(this.probeUs ?? this.diskUs.max, () => this.#enter(process, resolve)),
         ),
-      hasSpace: async () => !this.disk.full,
+      diskShortage: async () => (this.disk.full ? "bytes" : null),
       retired: () => {
         this.retired = true;
         watcher.retired(this);

@@ -22,3 +22,16 @@ test("the low-disk state ends at once if free space is well above the reserve, b
   found.blocks = 0;
   expect(await lowWith(0)).toBe(false);
 });
+
+test.for([
+  [1_000_000, 255, true],
+  [1_000_000, 256, false],
+  [300, 74, true],
+  [300, 75, false],
+  [0, 0, false],
+] as const)("with %i inodes of which %i are free, a disk is low: %s", async ([files, ffree, isLow]) => {
+  const measure = async () => ({ bavail: 5_000, blocks: 10_000, bsize: 1, files, ffree });
+  const reserve = new DiskReserve("/", 1_000, measure);
+  expect((await reserve.isTouched()) && reserve.shortage).toBe(isLow && "inodes");
+  expect(await new DiskReserve("/", 0, measure).isTouched()).toBe(false);
+});

@@ -117,7 +117,7 @@ class World {
       hooks: new RequestHooks({ logger }),
       foundingUpgrades: [],
       probeDisk: async () => undefined,
-      hasSpace: async () => !this.full(),
+      diskShortage: async () => (this.full() ? "bytes" : null),
       found: async () => this.founding,
       retired: unexpectedCall,
       fatal: (error) => this.fatal.push(error),
