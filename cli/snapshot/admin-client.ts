@@ -2,14 +2,15 @@
  * Fetches the parts of a snapshot from replicas, signed and encrypted (client/admin/member-ports.ts). A response has a
  * bounded size and the expected type; the caller must verify its content.
  */
-import { setTimeout as pause } from "node:timers/promises";
 import { DENIED, NOT_FOUND } from "../../client/admin/admin-port.ts";
 import { askMember, type MemberAddress } from "../../client/admin/member-ports.ts";
 import type { Asker } from "../../client/admin/network.ts";
+import { systemClock } from "../../client/base/clock.ts";
 import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
+import { type SaveClock, waitFor } from "./waiting.ts";
 
 const BUSY_MS = 250;
 /** A busy member is asked again for this long, however long each of its refusals takes. */
@@ -27,6 +28,9 @@ export interface AdminClientOptions extends Asker {
   readonly members?: readonly MemberAddress[];
   /** The timeout for each request. */
   readonly timeoutMs: number;
+  /** The simulator replaces these. */
+  readonly ask?: typeof askMember;
+  readonly clock?: SaveClock;
 }
 
 export interface Checkpoint {
@@ -63,24 +67,24 @@ export class AdminClient {
     path: string,
     type: T,
   ): Promise<Fetched<MessageOf<T>>> {
-    const { members = [] } = this.#options;
+    const { members = [], ask = askMember, clock = systemClock() } = this.#options;
     const timeoutMs =
       this.#options.timeoutMs * (type === "CHUNK" ? Math.max(CHUNK_TIMEOUT_TIMES_MIN, members.length) : 1);
-    const busyUntilMs = performance.now() + BUSY_MS_MAX;
+    const busyUntilMs = clock.monotonicMs() + BUSY_MS_MAX;
     const address = members.find(({ id }) => id === member.id) ?? member;
     for (;;) {
       const options = { asker: this.#options, secret: true, timeoutMs, bytesMax: FRAME_BYTES_MAX };
-      const answer = await askMember(address, path, options);
+      const answer = await ask(address, path, options);
       if (answer.problem === null) {
         const message = decodeMessage(answer.bytes);
         if (isRejection(message) || message.type !== type)
           return { value: null, problem: "sent an unexpected response" };
         return { value: message as MessageOf<T>, problem: null };
       }
-      if (answer.status !== 503 || performance.now() >= busyUntilMs) {
+      if (answer.status !== 503 || clock.monotonicMs() >= busyUntilMs) {
         return { value: null, problem: problemOf(answer), status: answer.status };
       }
-      await pause(BUSY_MS);
+      await waitFor(clock, BUSY_MS);
     }
   }
 }

@@ -9,9 +9,9 @@ const SUITES: Readonly<Record<SeedSearch["suite"], () => Promise<(seed: number) 
   world: () => worlds({}),
   recovery: () => worlds({ recovery: true }),
   donors: async () => {
-    const { DonorsRun } = await import("../simulation/donors/run.ts");
+    const { runSeed } = await import("../simulation/donors/seed.ts");
     return async (seed) => {
-      const { failure } = await new DonorsRun(seed).judge();
+      const { failure } = await runSeed(seed);
       if (failure) throw new Error(failure.text);
     };
   },

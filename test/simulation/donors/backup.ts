@@ -1,81 +1,64 @@
 /**
- * Runs `kv snapshot save` against simulated replicas. Its files are real, so virtual time passes only while it waits
- * for a timer or a member; that keeps a seed's schedule independent of the disk.
+ * Runs `kv snapshot save` against simulated replicas. Its files are real, so virtual time passes only while every save
+ * waits for a timer or a member; that keeps a seed's schedule independent of the disk.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import type { AdminClient } from "../../../cli/snapshot/admin-client.ts";
+import { AdminClient } from "../../../cli/snapshot/admin-client.ts";
 import { type SaveOptions, saveSnapshot } from "../../../cli/snapshot/save.ts";
-import { EMPTY } from "../../../protocol/base/bytes.ts";
-import type { Message } from "../../../protocol/ordering/messages.ts";
-import type { SnapshotSource } from "../../../server/snapshot/access.ts";
+import type { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import type { SnapshotSummary } from "../../../server/snapshot/verify.ts";
 import { Stall, Violation } from "../contract.ts";
+import { identityOf } from "../crypto.ts";
 import type { World } from "../world.ts";
+import { type Behaviour, simulatedPorts } from "./member-ports.ts";
 
 const SAVE_US_MAX = 3_600_000_000;
 
-export interface SimulatedSave extends Pick<SaveOptions, "path" | "orderBatch"> {
-  /** What the save gets instead of a member's answer; null if the request fails. */
-  readonly rewrite?: (member: number, message: Message) => Message | null;
-  readonly delayUs?: (member: number, message: Message) => number;
-  /**
-   * While the cluster moves, the members take the requested checkpoint at different instances, as older releases do.
-   */
-  readonly staggered?: boolean;
+export interface SimulatedSave extends Behaviour, Pick<SaveOptions, "path" | "orderBatch"> {
   /** The save fails after more troubles, each of which may have cost a download. */
   readonly troublesMax: number;
+  /** The views that `kv` knows at the start; by default all. */
+  readonly chain?: ViewChain;
+  readonly startsAfterUs?: number;
+  readonly onStart?: () => void;
 }
 
-export async function simulateSave(
-  world: World,
-  options: SimulatedSave,
-): Promise<{ summary: SnapshotSummary; troubles: string[] }> {
-  const { rewrite = (_, message) => message, delayUs = () => 20_000, troublesMax, path } = options;
-  const waits = new Set<unknown>();
+export interface Saved {
+  readonly summary: SnapshotSummary;
+  readonly troubles: string[];
+}
+
+export async function simulateSave(world: World, options: SimulatedSave): Promise<Saved> {
+  const [saved] = await simulateSaves(world, [options]);
+  return saved as Saved;
+}
+
+export async function simulateSaves(world: World, saves: readonly SimulatedSave[]): Promise<Saved[]> {
+  const running = new Set<Set<unknown>>();
+  const results = saves.map((options) => {
+    const waits = new Set<unknown>();
+    running.add(waits);
+    return save(world, options, waits).finally(() => running.delete(waits));
+  });
+  void Promise.allSettled(results);
+  const allWait = (): boolean => running.size > 0 && [...running].every(({ size }) => size > 0);
+  for (const untilUs = world.nowUs + SAVE_US_MAX; running.size > 0; ) {
+    if (world.nowUs >= untilUs) throw new Stall("a backup does not end");
+    await (allWait() ? world.run({ untilUs, done: () => !allWait() }) : pause(0));
+  }
+  return await Promise.all(results);
+}
+
+/** `waits` has what the save is waiting for in virtual time. */
+async function save(world: World, options: SimulatedSave, waits: Set<unknown>): Promise<Saved> {
+  const { troublesMax, path, startsAfterUs, onStart } = options;
+  const { crypto, cluster, file: clusterFile } = world;
   const awaited = <T>(promise: Promise<T>): Promise<T> => {
     waits.add(promise);
     return promise.finally(() => waits.delete(promise));
   };
-  const ask = async (id: number, read: (source: SnapshotSource) => Promise<Message | null>) => {
-    await world.scheduler.sleep(1_000);
-    const source = world.machines[id]?.replica?.snapshotSource;
-    const told = source && (await read(source));
-    const value = told ? rewrite(id, told) : null;
-    if (value) await world.scheduler.sleep(delayUs(id, value));
-    return { value, problem: value ? null : "is not responding" };
-  };
-  const decidedBefore = world.decided;
-  const place = { view: 0, regency: 0 };
-  const client = {
-    offer: ({ id }, from) =>
-      ask(id, (source) =>
-        source.offer(from > 0 && options.staggered && world.decided > decidedBefore ? from + id : from),
-      ),
-    manifest: ({ id }, at) =>
-      ask(
-        id,
-        async (source) =>
-          (await source.manifest({ instance: at.instance, root: at.root })) ?? {
-            ...place,
-            ...at,
-            type: "MANIFEST",
-            manifest: EMPTY,
-          },
-      ),
-    chunk: ({ id }, at, index) =>
-      ask(
-        id,
-        async (source) =>
-          (await source.chunk({ instance: at.instance, root: at.root }, index)) ?? {
-            ...place,
-            ...at,
-            type: "CHUNK",
-            index,
-            chunk: EMPTY,
-          },
-      ),
-    history: ({ id }, range) => awaited(ask(id, (source) => source.history(range))),
-  } as AdminClient;
+  if (startsAfterUs) await awaited(world.scheduler.sleep(startsAfterUs));
+  onStart?.();
   const clock: SaveOptions["clock"] = {
     monotonicMs: world.clock.monotonicMs,
     after(delayMs, run) {
@@ -86,30 +69,27 @@ export async function simulateSave(
   };
   const troubles: string[] = [];
   const onTrouble = (line: string): void => {
-    if (troubles.push(line) > troublesMax) throw new Violation("work", `a backup fails again and again: ${line}`);
+    troubles.push(line);
+    if (troubles.filter((each) => !each.startsWith("still ")).length > troublesMax)
+      throw new Violation("work", `a backup fails again and again: ${line}`);
   };
-  const { crypto, file: clusterFile, chain } = world;
-  const orderBatch = () => awaited(options.orderBatch());
-  let over = false;
-  const saving = saveSnapshot({
+  const keys = identityOf("client backup");
+  const ports = simulatedPorts(world, options);
+  const ask: typeof ports = (member, path, given) =>
+    path.startsWith("/snapshot/log") ? awaited(ports(member, path, given)) : ports(member, path, given);
+  const asker = { cluster: cluster.id, keys, sign: crypto.signer(keys.signSeed) };
+  const summary = await saveSnapshot({
     crypto,
     clusterFile,
-    chain,
-    client,
+    chain: options.chain ?? world.chain,
+    client: new AdminClient({ ...asker, timeoutMs: 10_000, ask, clock }),
     clock,
     path,
-    orderBatch,
+    orderBatch: () => awaited(options.orderBatch()),
     onTrouble,
     fresh: true,
     waitMs: 120_000,
     onPhase() {},
   });
-  void Promise.allSettled([saving]).then(() => {
-    over = true;
-  });
-  for (const untilUs = world.nowUs + SAVE_US_MAX; !over; ) {
-    if (world.nowUs >= untilUs) throw new Stall("a backup does not end");
-    await (waits.size > 0 ? world.run({ untilUs, done: () => waits.size === 0 }) : pause(0));
-  }
-  return { summary: await saving, troubles };
+  return { summary, troubles };
 }

@@ -1,8 +1,9 @@
-/** `npm run sim -- --donors`: searches for plausible lies that falsify or prevent a recovery or a backup. */
+/** `npm run sim -- --donors`: searches for lies and conditions that falsify or prevent a recovery or a backup. */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { runPool } from "../pool.ts";
-import { DonorsRun, type Outcome } from "./run.ts";
+import type { Outcome } from "./run.ts";
+import { runSeed } from "./seed.ts";
 
 const USAGE = `npm run sim -- --donors [options]
   --seeds N     how many seeds (default 1000)
@@ -41,7 +42,7 @@ export async function runDonors(args: readonly string[]): Promise<number> {
     );
   };
   console.log(`seeds ${from} to ${from + count - 1}`);
-  if (values.trace) for (const seed of seeds) done(seed, await new DonorsRun(seed, {}, console.log).judge());
+  if (values.trace) for (const seed of seeds) done(seed, await runSeed(seed, console.log));
   else {
     const { bundled, NODE_OPTIONS } = await import("../bundled.ts");
     const worker = await bundled(new URL("./worker.ts", import.meta.url));

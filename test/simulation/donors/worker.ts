@@ -1,6 +1,7 @@
 /** Runs seeds in a process of its own, for command.ts. */
 import { serveTasks } from "../pool.ts";
-import { DonorsRun, type Outcome } from "./run.ts";
+import type { Outcome } from "./run.ts";
+import { runSeed } from "./seed.ts";
 
-serveTasks<number, Outcome>((seed) => new DonorsRun(seed).judge());
+serveTasks<number, Outcome>((seed) => runSeed(seed));
 process.on("disconnect", () => process.exit(0));
