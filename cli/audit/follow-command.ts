@@ -1,22 +1,17 @@
 /** `kv audit follow`: connects the follower to the cluster, the archive directory and the terminal. */
 import { dirname, join } from "node:path";
 import { ArchiveWriter, charterIn, lackingFile, ORIGIN_FILE, rivalLink } from "../../apps/audit/index.ts";
-import { askerOf } from "../../client/admin/admin-port.ts";
-import { storedViews, type ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import { type ClusterChoice, knownChain, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { type ClusterChoice, knownChain } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { CHARTER_FILE } from "../../protocol/governance/charter.ts";
-import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { withOrigin } from "../../server/snapshot/founding.ts";
-import { followViews, orders } from "../cluster/follow.ts";
-import { chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
+import { chooseCluster, chooseIdentity, type Globals } from "../input/globals.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
-import { AdminClient } from "../snapshot/admin-client.ts";
-import { saveSnapshot } from "../snapshot/save.ts";
+import { SnapshotCluster } from "../snapshot/cluster.ts";
 import { withSnapshotFile } from "../snapshot/source.ts";
 import { usageError } from "../terminal/exit.ts";
 import { interruptible, wasInterrupted, whenAsked } from "../terminal/interrupt.ts";
@@ -53,8 +48,11 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
     if (archive.hasOtherHistory)
       throw otherHistory(`the cluster has proven a history that differs from the one in ${directory}`);
     const hasFirstState = archive.begun || (await takeFirstState(io, archive, { choice, request, warn }));
-    const views = await rememberedViews(choice, archive.chain);
-    const cluster = await followedCluster({ io, globals, choice, views, identity, waitMs, warn });
+    const chain = await newestViews(choice, archive.chain);
+    const cluster = followedCluster(await SnapshotCluster.open({ io, globals, choice, identity, chain }), {
+      waitMs,
+      warn,
+    });
     const follower = new Follower({
       ...{ crypto, archive, cluster, hasFirstState, graceMs: waitMs / 2 },
       onEvent: show,
@@ -117,70 +115,25 @@ async function takeFirstState(
   return false;
 }
 
-/**
- * Starts from the views stored with the cluster file, or from the archive's if those are newer. Updates are also kept
- * in memory, because the directory may be read-only.
- */
-async function rememberedViews(choice: ClusterChoice, archived: ViewChain): Promise<ViewStore> {
-  const files = viewStoreOf(choice);
+/** The archive's views if they continue those stored with the cluster file, and otherwise the stored ones. */
+async function newestViews(choice: ClusterChoice, archived: ViewChain): Promise<ViewChain> {
   const beside = await knownChain(choice);
-  const isAhead = archived.newest.id > beside.newest.id && !rivalLink(crypto, archived, beside);
-  let views = encodeChain(isAhead ? archived : beside);
-  let addresses: Uint8Array | null = null;
-  return {
-    load: () => views,
-    loadAddresses: () => addresses ?? files.loadAddresses?.() ?? null,
-    save(bytes) {
-      views = bytes;
-      return files.save(bytes);
-    },
-    saveAddresses(bytes) {
-      addresses = bytes;
-      return files.saveAddresses?.(bytes);
-    },
-  };
+  return archived.newest.id > beside.newest.id && !rivalLink(crypto, archived, beside) ? archived : beside;
 }
 
-async function followedCluster(parts: {
-  readonly io: Io;
-  readonly globals: Globals;
-  readonly choice: ClusterChoice;
-  readonly views: ViewStore;
-  readonly identity: Awaited<ReturnType<typeof readIdentityFile>>;
-  readonly waitMs: number;
-  readonly warn: (text: string) => void;
-}): Promise<FollowedCluster> {
-  const { io, globals, choice, views, identity, waitMs, warn } = parts;
-  const { file: clusterFile } = choice;
-  const asking = { ...askerOf(clusterFile.clusterId, identity), timeoutMs: 2 * DEFAULT_TIMEOUT_MS };
-  const client = new AdminClient(asking);
+function followedCluster(
+  source: SnapshotCluster,
+  { waitMs, warn }: { waitMs: number; warn: (text: string) => void },
+): FollowedCluster {
+  const client = source.client();
   // On a slow link, a short timeout would cut off one member's log after another. A slow member delays only its own
   // answer.
-  const logClient = new AdminClient({ ...asking, timeoutMs: Math.max(asking.timeoutMs, waitMs) });
-  const load = async () => {
-    const stored = await storedViews(crypto, clusterOf(crypto, clusterFile).view, views);
-    return { chain: stored.chain, members: reachedMembers(stored) };
-  };
-  let known = await load();
-  const order = async (): Promise<boolean> => {
-    const ordered = await orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice, views);
-    // If many known members have left, ordering fails. Fetch the new view from any remaining member instead.
-    if (!ordered) await followViews(globals, io, choice, views);
-    known = await load();
-    return ordered;
-  };
+  const logClient = source.client(waitMs);
   return {
-    known: () => known,
-    order,
+    known: () => source.known,
+    order: () => source.order(),
     offer: (member, rootsFrom) => client.offer(member, rootsFrom),
     history: (member, range) => logClient.history(member, range),
-    saveSnapshot: (path) =>
-      saveSnapshot({
-        ...{ crypto, clusterFile, chain: known.chain, path, fresh: true, waitMs },
-        client: new AdminClient({ ...asking, members: known.members }),
-        orderBatch: order,
-        onPhase: () => {},
-        onTrouble: warn,
-      }),
+    saveSnapshot: (path) => source.save({ path, fresh: true, onPhase: () => {}, onTrouble: warn }),
   };
 }

@@ -9,6 +9,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { type ArchiveWriter, OTHER_HISTORY_FILE, type OtherHistory, rivalLink } from "../../apps/audit/index.ts";
+import type { AdminClient } from "../../apps/backup/index.ts";
 import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -18,7 +19,6 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
-import type { AdminClient } from "../snapshot/admin-client.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import { Pace, type Progress } from "./pace.ts";
 

@@ -4,6 +4,7 @@ import { explain, type Verdict } from "../../client/admin/judge.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
 import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { isVoting } from "../../client/admin/serving.ts";
+import { SPLIT_TEXT, showsSplit } from "../../client/admin/split.ts";
 import { SHORT_ID_DIGITS } from "../../client/governance/review/rivals.ts";
 import { versionText } from "../../platform/version.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
@@ -16,7 +17,6 @@ import { withProposals } from "../terminal/party-advice.ts";
 import { counted, formatBytes, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
 import type { AnswerCheck } from "./probe-answers.ts";
-import { SPLIT_TEXT, showsSplit } from "./split.ts";
 
 interface Named {
   /** The name that a quorum confirms; null if there is none, or no quorum responds. */

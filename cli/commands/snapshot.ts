@@ -3,31 +3,16 @@
  * (docs/internals/snapshot-format.md).
  */
 import { Command } from "commander";
+import type { SavePhase } from "../../apps/backup/index.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import { knownChain, knownMembers, newestFile } from "../../client/files/known-cluster.ts";
-import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { knownChain } from "../../client/files/known-cluster.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
-import { followViews, orders } from "../cluster/follow.ts";
-import { showsSplit } from "../cluster/split.ts";
-import {
-  chooseCluster,
-  chooseIdentity,
-  DEFAULT_TIMEOUT_MS,
-  globalsOf,
-  helpTail,
-  namedCluster,
-  requireFormat,
-} from "../input/globals.ts";
+import { chooseCluster, chooseIdentity, globalsOf, helpTail, namedCluster, requireFormat } from "../input/globals.ts";
 import { deliver, destinationAt } from "../snapshot/destination.ts";
-import type { SavePhase } from "../snapshot/download-contract.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { formatBytes, oneLine, timeText } from "../terminal/text.ts";
-
-const SAVE_WAIT_MS = 120_000;
-const STATUS_WAIT_MS = 2_000;
 
 const JSON_FORM =
   '{"file","instance":1200,"revision":"40","entries":1000,"leased":0,"bytes":12345,"root","clusterId","sha256","timestampMs",' +
@@ -63,7 +48,7 @@ function saveCommand(io: Io): Command {
           "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
           "acknowledged before the command started; if no quorum of replicas confirms that, the command warns. It also warns if\n" +
           "the replicas' states are split. It needs a client key that can read every key. --timeout limits how long it waits for\n" +
-          "checkpoints (default: 2m).",
+          "checkpoints. The default is 2m without a working quorum, and with one 10m plus 3s for each MB of the state.",
         json: JSON_FORM,
         examples: [
           "kv snapshot save backup.qsnap",
@@ -78,33 +63,15 @@ function saveCommand(io: Io): Command {
       const destination = destinationAt(path, io);
       const choice = chooseCluster(globals);
       const identity = await readIdentityFile(chooseIdentity(globals, choice));
-      const cluster = clusterOf(nodeCrypto, choice.file);
-      await followViews(globals, io, choice);
-      const chain = await knownChain(choice);
-      const { AdminClient } = await import("../snapshot/admin-client.ts");
-      const { saveSnapshot } = await import("../snapshot/save.ts");
-      const sign = nodeCrypto.signer(identity.signSeed);
-      const members = await knownMembers(choice);
-      const timeoutMs = 2 * DEFAULT_TIMEOUT_MS;
-      const client = new AdminClient({ cluster: cluster.id, keys: identity, sign, members, timeoutMs });
-      const { askReplicas } = await import("../../client/admin/replica-status.ts");
-      const { askerOf } = await import("../../client/admin/admin-port.ts");
-      const [newest, asker] = [await newestFile(choice), askerOf(choice.file.clusterId, identity)];
-      const reportsSplit = async (): Promise<boolean> =>
-        showsSplit(await askReplicas(newest, STATUS_WAIT_MS, asker), chain.newest);
+      const { SnapshotCluster } = await import("../snapshot/cluster.ts");
+      const cluster = await SnapshotCluster.open({ io, globals, choice, identity, chain: await knownChain(choice) });
+      await cluster.follow();
       const line = lineOn(io);
       try {
         const save = (file: string): Promise<SnapshotSummary> =>
-          saveSnapshot({
-            crypto: nodeCrypto,
-            clusterFile: choice.file,
-            chain,
-            client,
+          cluster.save({
             path: file,
             fresh: options.stale !== true,
-            waitMs: globals.timeout ?? SAVE_WAIT_MS,
-            orderBatch: () => orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice),
-            reportsSplit,
             onPhase: (phase) => line.draw(() => phaseText(phase)),
             onTrouble(text) {
               line.erase();
@@ -114,7 +81,7 @@ function saveCommand(io: Io): Command {
         const summary = await deliver(io, destination, save);
         line.erase();
         const { sizeText, snapshotJson, warningsText } = await import("../snapshot/text.ts");
-        const json = `${JSON.stringify(snapshotJson(path, summary, { chain }))}\n`;
+        const json = `${JSON.stringify(snapshotJson(path, summary, { chain: summary.chain }))}\n`;
         const said = format === "json" ? json : `saved ${path}: ${sizeText(summary)}\n`;
         writeErr(io, warningsText(path, summary, null));
         if (destination.type === "stdout") writeErr(io, said);

@@ -1,7 +1,7 @@
 /**
  * Requests to the admin ports of replicas (protocol section 2, "The admin port"), encrypted and signed if the user has
  * a key and the request needs it. Guarantees:
- * - Each request has a timeout, and each answer a size limit.
+ * - Each request has a timeout or a `Flow`, and each answer a size limit.
  * - A failed request returns its problem and does not throw.
  * - With `secret`, no eavesdropper can read the answer, unless the replica's release is too old to encrypt it.
  */
@@ -35,9 +35,18 @@ export function askerOf(clusterId: string, identity: Identity): Asker {
   return { cluster: latin1(fromHex(clusterId)), keys: identity, sign: nodeCrypto.signer(identity.signSeed) };
 }
 
+/** Lets the caller decide how long a large answer may take: it sees the bytes arrive, and cancels the request. */
+export interface Flow {
+  readonly signal: AbortSignal;
+  /** The bytes are not authenticated yet. */
+  readonly onBytes: (bytes: number) => void;
+}
+
 export interface Limits {
+  /** With a `flow`, it does not limit the wait for the answer. */
   readonly timeoutMs: number;
   readonly bytesMax: number;
+  readonly flow?: Flow | undefined;
 }
 
 export interface AdminGet extends Limits {
@@ -128,9 +137,9 @@ export async function httpBytes(
     readonly fetch?: typeof globalThis.fetch;
   },
 ): Promise<HttpBytes> {
-  const { timeoutMs, bytesMax, headers = {}, body, fetch = globalThis.fetch } = options;
+  const { timeoutMs, bytesMax, flow, headers = {}, body, fetch = globalThis.fetch } = options;
   try {
-    const signal = AbortSignal.timeout(timeoutMs);
+    const signal = flow?.signal ?? AbortSignal.timeout(timeoutMs);
     const method = body ? { method: "POST", body: Uint8Array.from(body) } : {};
     const response = await fetch(url, { signal, redirect: "error", headers, ...method });
     if (!response.ok) {
@@ -138,7 +147,7 @@ export async function httpBytes(
       const { status } = response;
       return { problem: status === FORBIDDEN ? NEEDS_KEY : `HTTP ${status}`, status };
     }
-    const bytes = await bodyOf(response, bytesMax);
+    const bytes = await readBody(response, { bytesMax, flow });
     return bytes ? { bytes, problem: null } : { problem: "sent an oversized response" };
   } catch (error) {
     return { problem: problemOf(error) };
@@ -146,13 +155,18 @@ export async function httpBytes(
 }
 
 /** Returns null as soon as the body exceeds `bytesMax`, because a faulty replica may stream forever. */
-export async function bodyOf({ body }: Response, bytesMax: number): Promise<Buffer | null> {
+export function bodyOf(response: Response, bytesMax: number): Promise<Buffer | null> {
+  return readBody(response, { bytesMax });
+}
+
+async function readBody({ body }: Response, { bytesMax, flow }: Omit<Limits, "timeoutMs">): Promise<Buffer | null> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of body ?? []) {
     length += chunk.length;
     if (length > bytesMax) return null;
     chunks.push(chunk);
+    flow?.onBytes(chunk.length);
   }
   return Buffer.concat(chunks);
 }

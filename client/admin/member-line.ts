@@ -26,8 +26,12 @@ import { timeIn } from "../../protocol/gateway/client-handshake.ts";
 import { type SealedAnswer, sealRequest } from "../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
+import type { Flow } from "./admin-port.ts";
 
 const BUSY_PAUSE_MS = 250;
+const PROGRESS_MS = 100;
+/** The gateway closes a connection on which it hears nothing, and its own pings wait behind a large answer. */
+const PING_MS = 5_000;
 /** Limits how far ahead a member's clock may be, so that a stolen key cannot collect signed requests for later use. */
 const AHEAD_MS_MAX = 60 * 60_000;
 
@@ -36,8 +40,10 @@ export interface MemberRequest {
   readonly path: string;
   /** At most `SEALED_BODY_BYTES_MAX` bytes. */
   readonly body?: Uint8Array;
+  /** With a `flow`, it limits only the time for connecting. */
   readonly timeoutMs: number;
   readonly bytesMax: number;
+  readonly flow?: Flow | undefined;
 }
 
 export interface MemberProblem {
@@ -77,6 +83,8 @@ interface Call {
 }
 
 export const TOO_OLD: MemberProblem = { problem: "runs a release that is too old for this", cause: "unsupported" };
+const TIMED_OUT: MemberProblem = { problem: "no answer in time", cause: "timeout" };
+const CANCELLED: MemberProblem = { problem: "request was cancelled", cause: "unreachable" };
 const UNEXPECTED: MemberProblem = { problem: "sent an unexpected response", cause: "invalid" };
 const OTHER_KEY: MemberProblem = { problem: "has a different key, or rejected this client's proof", cause: "invalid" };
 
@@ -90,6 +98,11 @@ export class MemberLine {
   #lastId = 0;
   /** The member's time minus the monotonic clock. */
   #originMs = 0;
+  /** Runs while requests with a `flow` are open. */
+  #progressTimer: Scheduled | null = null;
+  /** The bytes of the arriving frame that were reported. */
+  #reportedBytes = 0;
+  #pingedMs = 0;
 
   constructor(member: Member, options: LineOptions) {
     this.#member = member;
@@ -101,8 +114,15 @@ export class MemberLine {
   }
 
   ask(request: MemberRequest): Promise<MemberAnswer> {
+    const { flow, timeoutMs } = request;
+    if (flow?.signal.aborted) return Promise.resolve(CANCELLED);
     return new Promise((resolve) => {
-      const timer = this.#options.clock.after(request.timeoutMs, () => this.#timedOut(call));
+      // A request with a `flow` may wait for a slot as long as the answers before it take.
+      const timer = this.#options.clock.after(timeoutMs, () => {
+        if (!flow || !this.connected) this.#giveUp(call, TIMED_OUT);
+      });
+      flow?.signal.addEventListener("abort", () => this.#giveUp(call, CANCELLED), { once: true });
+      if (flow) this.#watchProgress();
       const call: Call = { request, resolve, timer, sent: null, pause: null, lostOnce: false };
       this.#calls.add(call);
       this.#advance();
@@ -110,7 +130,7 @@ export class MemberLine {
   }
 
   close(): void {
-    this.#fail({ problem: "request was cancelled", cause: "unreachable" });
+    this.#fail(CANCELLED);
   }
 
   #end(call: Call, answer: MemberAnswer): void {
@@ -118,6 +138,30 @@ export class MemberLine {
     call.timer.cancel();
     call.pause?.cancel();
     call.resolve(answer);
+    if (this.#calls.size > 0) return;
+    this.#progressTimer?.cancel();
+    this.#progressTimer = null;
+  }
+
+  #watchProgress(): void {
+    this.#progressTimer ??= this.#options.clock.after(PROGRESS_MS, () => {
+      this.#progressTimer = null;
+      this.#watchProgress();
+      if (this.connected && this.#channel) this.#reportProgress(this.#channel);
+    });
+  }
+
+  /** A frame names its request only when it is complete, so its bytes count for the oldest one. */
+  #reportProgress(channel: Channel): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - this.#pingedMs >= PING_MS) {
+      this.#pingedMs = nowMs;
+      channel.send(encodeSignal("PING"));
+    }
+    const bytes = (channel.arrivingBytes ?? 0) - this.#reportedBytes;
+    if (bytes <= 0) return;
+    this.#reportedBytes += bytes;
+    [...this.#calls].find(({ sent }) => sent)?.request.flow?.onBytes(bytes);
   }
 
   #fail(problem: MemberProblem): void {
@@ -134,8 +178,9 @@ export class MemberLine {
   }
 
   /** An unanswered request still occupies a slot at the gateway, so the other requests continue on a new channel. */
-  #timedOut(call: Call): void {
-    this.#end(call, { problem: "no answer in time", cause: "timeout" });
+  #giveUp(call: Call, problem: MemberProblem): void {
+    if (!this.#calls.has(call)) return;
+    this.#end(call, problem);
     if (call.sent || (!this.connected && this.#calls.size === 0)) this.#drop();
     this.#advance();
   }
@@ -191,6 +236,8 @@ export class MemberLine {
 
   #onFrame(channel: Channel, bytes: Uint8Array): void {
     const frame = decodeGatewayFrame(bytes);
+    this.#reportedBytes = 0;
+    if (this.connected && !isRejection(frame) && (frame.type === "PONG" || frame.type === "NOTICE")) return;
     if (isRejection(frame) || frame.type !== (this.#expected ?? "SEALED_ANSWER")) this.#fail(UNEXPECTED);
     else if (frame.type === "HELLO") this.#greet(channel, frame);
     else if (frame.type === "SEALED_ANSWER") this.#onAnswer(frame);
@@ -213,6 +260,7 @@ export class MemberLine {
       return;
     }
     this.#originMs = timeMs - clock.monotonicMs();
+    this.#pingedMs = clock.monotonicMs();
     this.#expected = "CAPABILITIES";
     channel.send(encodeSignal("ASK_CAPABILITIES"));
     // Use a random session number far below real ones, so that this connection does not replace a session's.

@@ -1,7 +1,8 @@
 /**
  * Queries one replica on whichever port answers (protocol section 2, "Sealed requests"): the client port first, then
  * the admin port, which other parties may be unable to reach. Guarantees:
- * - A request ends within its timeout. A failed one returns its problem and the ports that were tried.
+ * - A request ends within its timeout, or when its `flow` is cancelled. A failed one returns its problem and the ports
+ *   that were tried.
  * - A port whose packets are dropped delays the answer of the other port by at most `SILENT_MS`.
  */
 import { connect } from "node:net";

@@ -3,10 +3,11 @@
  * No other member confirms an answer.
  *
  * Guarantees:
- * 1. `ask` resolves within its timeout, and never rejects.
+ * 1. `ask` resolves within its timeout, or when its `flow` is cancelled, and never rejects.
  * 2. Only the holder of the member's key can read a request or produce its answer.
  * 3. A request may arrive more than once: it is sent again after "busy", and if a connection that worked is lost.
  * 4. A member's connection stays open for further requests until `close`.
+ * 5. Requests with a `flow` have their own connection, so that no other answer waits behind theirs.
  */
 import { type Digest, EMPTY, hex } from "../../protocol/base/bytes.ts";
 import { SEALED_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -26,8 +27,8 @@ export interface MemberRequestsOptions {
   readonly identity: Identity;
 }
 
-function keyOf({ id, host, clientPort, boxKey }: Member): string {
-  return `${id} ${host} ${clientPort} ${hex(boxKey)}`;
+function keyOf({ id, host, clientPort, boxKey }: Member, line: "flows" | "others"): string {
+  return `${id} ${host} ${clientPort} ${hex(boxKey)} ${line}`;
 }
 
 export class MemberRequests {
@@ -43,14 +44,14 @@ export class MemberRequests {
     if ((request.body ?? EMPTY).length > SEALED_BODY_BYTES_MAX) {
       return Promise.resolve({ problem: "cannot accept a request this large", cause: "refused" });
     }
-    const key = keyOf(member);
+    const key = keyOf(member, request.flow ? "flows" : "others");
     const line = this.#lines.get(key) ?? new MemberLine(member, this.#options);
     this.#lines.set(key, line);
     return line.ask(request);
   }
 
   isConnected(member: Member): boolean {
-    return this.#lines.get(keyOf(member))?.connected === true;
+    return [keyOf(member, "others"), keyOf(member, "flows")].some((key) => this.#lines.get(key)?.connected);
   }
 
   /** Closes the connections and fails pending requests. A later `ask` reconnects. */

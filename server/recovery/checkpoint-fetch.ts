@@ -160,6 +160,10 @@ export class CheckpointFetch {
     return this.#donor.manifest !== null && this.#missing.size === 0;
   }
 
+  hasSource(member: ReplicaId): boolean {
+    return this.#sources.has(member);
+  }
+
   get stalled(): boolean {
     return this.#donor.stalled;
   }

@@ -90,7 +90,10 @@ function recordHeader(kind: Kind, length: number): Uint8Array {
 }
 
 /** @throws QuorateError SNAPSHOT_INVALID if the file ends earlier */
-async function readAt(file: FileHandle, { position, length }: { position: number; length: number }): Promise<Buffer> {
+export async function readAt(
+  file: FileHandle,
+  { position, length }: { position: number; length: number },
+): Promise<Buffer> {
   const buffer = Buffer.allocUnsafe(length);
   for (let at = 0; at < length; ) {
     const { bytesRead } = await file.read(buffer, at, length - at, position + at);
@@ -100,7 +103,8 @@ async function readAt(file: FileHandle, { position, length }: { position: number
   return buffer;
 }
 
-export type ChunkPlacer = (digest: Digest, chunk: Uint8Array) => Promise<void>;
+/** Resolves to the position of the chunk's bytes in the file. */
+export type ChunkPlacer = (digest: Digest, chunk: Uint8Array) => Promise<number>;
 
 export class SnapshotWriter {
   readonly #file: FileHandle;
@@ -149,6 +153,7 @@ export class SnapshotWriter {
         this.#hash.update(await readAt(this.#file, { position: this.#bytes, length }));
         this.#bytes += length;
       }
+      return position + RECORD_HEADER_BYTES;
     };
   }
 

@@ -96,6 +96,8 @@ export interface SnapshotSummary {
 export interface VerifiedSnapshot {
   readonly summary: SnapshotSummary;
   readonly contents: SnapshotContents;
+  /** True if the state includes the batch that ended the view of its signers. */
+  readonly endsView: boolean;
   /** The caller must close it. */
   readonly state: ScratchState;
 }
@@ -194,7 +196,8 @@ class Replay {
     this.#advance = beginStep(this.#options, "loading keys", this.#header.bytes);
     return await this.#foreign.inspect((executor) => {
       const contents = this.#contents(executor);
-      return { summary: this.#judged(executor, contents, verdict), contents, state: this.#state };
+      const summary = this.#judged(executor, contents, verdict);
+      return { summary, contents, endsView: executor.view.id > summary.view.id, state: this.#state };
     });
   }
 

@@ -3,8 +3,8 @@
  * waits for a timer or a member; that keeps a seed's schedule independent of the disk.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { AdminClient } from "../../../cli/snapshot/admin-client.ts";
-import { type SaveOptions, saveSnapshot } from "../../../cli/snapshot/save.ts";
+import { AdminClient } from "../../../apps/backup/admin-client.ts";
+import { type SaveOptions, saveSnapshot } from "../../../apps/backup/save.ts";
 import type { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import type { SnapshotSummary } from "../../../server/snapshot/verify.ts";
 import { Stall, Violation } from "../contract.ts";
@@ -12,6 +12,7 @@ import { identityOf } from "../crypto.ts";
 import type { World } from "../world.ts";
 import { type Behaviour, simulatedPorts } from "./member-ports.ts";
 
+const FOLLOW_US = 100_000;
 const SAVE_US_MAX = 3_600_000_000;
 
 export interface SimulatedSave extends Behaviour, Pick<SaveOptions, "path" | "orderBatch"> {
@@ -19,6 +20,8 @@ export interface SimulatedSave extends Behaviour, Pick<SaveOptions, "path" | "or
   readonly troublesMax: number;
   /** The views that `kv` knows at the start; by default all. */
   readonly chain?: ViewChain;
+  /** No member tells `kv` of a newer view. */
+  readonly staysBehind?: boolean;
   readonly startsAfterUs?: number;
   readonly onStart?: () => void;
 }
@@ -67,6 +70,7 @@ async function save(world: World, options: SimulatedSave, waits: Set<unknown>): 
       return { cancel: () => waits.delete(timer) };
     },
   };
+  const { chain = world.chain } = options;
   const troubles: string[] = [];
   const onTrouble = (line: string): void => {
     troubles.push(line);
@@ -74,21 +78,19 @@ async function save(world: World, options: SimulatedSave, waits: Set<unknown>): 
       throw new Violation("work", `a backup fails again and again: ${line}`);
   };
   const keys = identityOf("client backup");
-  const ports = simulatedPorts(world, options);
-  const ask: typeof ports = (member, path, given) =>
-    path.startsWith("/snapshot/log") ? awaited(ports(member, path, given)) : ports(member, path, given);
+  const ask = simulatedPorts(world, options);
   const asker = { cluster: cluster.id, keys, sign: crypto.signer(keys.signSeed) };
   const summary = await saveSnapshot({
     crypto,
     clusterFile,
-    chain: options.chain ?? world.chain,
+    chain,
     client: new AdminClient({ ...asker, timeoutMs: 10_000, ask, clock }),
     clock,
     path,
     orderBatch: () => awaited(options.orderBatch()),
     onTrouble,
     fresh: true,
-    waitMs: 120_000,
+    follow: () => awaited(world.scheduler.sleep(FOLLOW_US)).then(() => (options.staysBehind ? chain : world.chain)),
     onPhase() {},
   });
   return { summary, troubles };

@@ -52,7 +52,7 @@ export function simulatedPorts(world: World, behaviour: Behaviour): typeof askMe
 
   return ({ id }, path, options) =>
     new Promise((resolve) => {
-      const { flow, aside } = options as { flow?: { signal: AbortSignal; onBytes(bytes: number): void }; aside?: true };
+      const { flow } = options;
       let isOver = false;
       let cancel = (): void => {};
       const end = (answer: MemberBytes): void => {
@@ -80,7 +80,7 @@ export function simulatedPorts(world: World, behaviour: Behaviour): typeof askMe
         }
         const done = (): void => end({ bytes, problem: null });
         if (!line || isOver) return done();
-        const name = `${id} ${aside}`;
+        const name = `${id} ${flow ? "flows" : "others"}`;
         if (!connections.has(name)) connections.set(name, {});
         cancel = line.send(connections.get(name), { leftBytes: bytes.length, onBytes, done });
       };

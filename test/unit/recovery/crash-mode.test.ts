@@ -1,7 +1,7 @@
 /** State transfer and snapshots in crash mode (protocol sections 4 and 6): members are trusted, files are not. */
 import { describe, expect, it } from "vitest";
-import { Failures } from "../../../cli/snapshot/failures.ts";
-import { choosePlan } from "../../../cli/snapshot/plan.ts";
+import { Failures } from "../../../apps/backup/failures.ts";
+import { choosePlan } from "../../../apps/backup/plan.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { provenBatches } from "../../../server/snapshot/history-proof.ts";
@@ -82,9 +82,25 @@ describe("backup snapshots in crash mode", () => {
     const offers = [0, 1].map((replica) => {
       const { header, root } = history.image(20 + replica);
       const roots = [{ replica, ...signedRoot(replica, 20 + replica, root) }];
-      return { replica, decided: 40, accepted: 40, logFirst: 1, checkpoints: [header], roots, proven: 39 };
+      return {
+        replica,
+        isAhead: false,
+        decided: 40,
+        accepted: 40,
+        logFirst: 1,
+        checkpoints: [header],
+        roots,
+        proven: 39,
+      };
     });
-    const question = { crypto, chain: ViewChain.of(VIEW), offers, failures: new Failures(VIEW), least: 0, proven: 39 };
+    const question = {
+      crypto,
+      chain: ViewChain.of(VIEW),
+      offers,
+      failures: new Failures(VIEW, { waitedMs: 0 }),
+      least: 0,
+      proven: 39,
+    };
     expect(choosePlan(question)).toMatchObject({ donor: 1, end: 21 });
     question.failures.exclude(1);
     expect(choosePlan(question)).toMatchObject({ donor: 0, end: 20 });

@@ -70,19 +70,19 @@ const allowed: Record<string, readonly string[]> = {
   ),
   server: [...shared, "server", "server/config.ts", ...layers],
   "apps/audit": [...shared, "server/service", "server/recovery", "server/snapshot", "apps/audit"],
+  // A backup fetches a checkpoint as a replica does.
+  "apps/backup": ["protocol", "client", "server/recovery", "server/snapshot", "server/replica/heap.ts", "apps/backup"],
   "apps/console": ["protocol", "platform", "client", "server/network/admin/admin-access.ts", "apps/console"],
   "apps/etcd": ["protocol", "platform", "client", "apps/etcd"],
   "apps/mirror": ["protocol", "platform", "client", "apps/mirror"],
   cli: [
-    ...["audit", "console", "etcd", "mirror"].map((app) => `apps/${app}/index.ts`),
+    ...["audit", "backup", "console", "etcd", "mirror"].map((app) => `apps/${app}/index.ts`),
     "protocol",
     "platform",
     "client",
     "server",
     "server/config.ts",
     "cli",
-    // A backup fetches a checkpoint as a replica does.
-    "server/recovery",
     ...layers.filter((layer) => !pure.includes(layer)),
   ],
 };

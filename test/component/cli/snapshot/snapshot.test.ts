@@ -518,8 +518,8 @@ describe("kv snapshot save", () => {
 
   /** Requests go to the real ports, while proofs are checked against the fixture's cluster file with its own ports. */
   async function save(options: { fresh?: boolean; waitMs?: number; to?: string; orderBatch?: () => void } = {}) {
-    const { AdminClient } = await import("../../../../cli/snapshot/admin-client.ts");
-    const { saveSnapshot } = await import("../../../../cli/snapshot/save.ts");
+    const { AdminClient } = await import("../../../../apps/backup/admin-client.ts");
+    const { saveSnapshot } = await import("../../../../apps/backup/save.ts");
     const identity = newIdentity(nodeCrypto);
     const client = new AdminClient({
       cluster: cluster.id,
@@ -530,9 +530,9 @@ describe("kv snapshot save", () => {
     const at = (member: { id: number }) => file.members[member.id] as ClusterFile["members"][number];
     const redirected = {
       offer: (member, from) => client.offer(at(member), from),
-      manifest: (member, checkpoint) => client.manifest(at(member), checkpoint),
-      chunk: (member, checkpoint, index) => client.chunk(at(member), checkpoint, index),
-      history: (member, range) => client.history(at(member), range),
+      manifest: (member, checkpoint, flow) => client.manifest(at(member), checkpoint, flow),
+      chunk: (member, chunk, flow) => client.chunk(at(member), chunk, flow),
+      history: (member, range, flow) => client.history(at(member), range, flow),
     } as typeof client;
     const troubles: string[] = [];
     const phases = new Set<string>();
@@ -542,6 +542,7 @@ describe("kv snapshot save", () => {
         crypto: nodeCrypto,
         clusterFile,
         chain: ViewChain.of(cluster.view),
+        follow: async () => ViewChain.of(cluster.view),
         client: redirected,
         path: file,
         fresh: options.fresh ?? false,

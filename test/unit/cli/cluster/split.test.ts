@@ -1,8 +1,8 @@
 /** What `kv status` and `kv snapshot save` take for a split. */
 import { expect, it } from "vitest";
-import { showsSplit } from "../../../../cli/cluster/split.ts";
-import { type CheckedOffer, offersSplit } from "../../../../cli/snapshot/plan.ts";
+import { type CheckedOffer, offersSplit } from "../../../../apps/backup/plan.ts";
 import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
+import { showsSplit } from "../../../../client/admin/split.ts";
 import { viewOfSize } from "../../archive/fixture.ts";
 
 const checkpoints = { newest: null, computing: true, period: 100 };

@@ -1,8 +1,9 @@
 /** What the downloads of a plan's checkpoint and log have in common. */
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import type { SnapshotWriter } from "../../server/snapshot/file.ts";
+import type { Patience } from "../../server/recovery/patience.ts";
 import type { AdminClient } from "./admin-client.ts";
+import type { Draft } from "./draft.ts";
 import type { Failures } from "./failures.ts";
 import type { OfferPoll } from "./offer-poll.ts";
 import type { Plan } from "./plan.ts";
@@ -26,9 +27,8 @@ export interface Download {
   readonly plan: Plan;
   readonly poll: OfferPoll;
   readonly failures: Failures;
-  /** The time that the donor has before its speed is judged. */
-  readonly periodMs: number;
-  readonly writer: SnapshotWriter;
+  readonly patience: Patience;
+  readonly draft: Draft;
   readonly onPhase: (phase: SavePhase) => void;
   /** Called when a replica sends no data or wrong data, when the download is slow, and if the file may lack writes. */
   readonly onTrouble: (line: string) => void;

@@ -1,6 +1,6 @@
 /** When `kv snapshot save` blames full disks. */
 import { expect, it } from "vitest";
-import { fullDisksText } from "../../../../cli/cluster/full-disks.ts";
+import { fullDisksText } from "../../../../apps/backup/full-disks.ts";
 import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { viewOfSize } from "../../archive/fixture.ts";
 

@@ -2,6 +2,8 @@
  * Chooses the checkpoint to save and the roots that prove it (protocol section 6), from the replicas' offers: the
  * checkpoints, log and roots that each can send. A false offer may spoil a plan (failures.ts). All functions are pure.
  */
+
+import { isSplit, largestGroup } from "../../client/admin/split.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -11,11 +13,12 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import { higher, SIZE_BYTES_ALWAYS, sizeBound } from "../../server/recovery/donor-choice.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
-import { isSplit, largestGroup } from "../cluster/split.ts";
 import type { Failures } from "./failures.ts";
 
 export interface CheckedOffer {
   readonly replica: number;
+  /** The member claims to be in a view that is not known here, so its certificate cannot be checked. */
+  readonly isAhead: boolean;
   readonly decided: number;
   /** The last instance that the member claims to have accepted or decided. */
   readonly accepted: number;
@@ -59,6 +62,7 @@ export function checkedOffer(
   const accepted = Math.max(decided, newest?.instance ?? 0);
   return {
     replica,
+    isAhead: offer.view > view.id || checks === "unknown",
     decided,
     accepted,
     logFirst,
@@ -85,13 +89,17 @@ export function knownDecided(chain: ViewChain, offers: readonly CheckedOffer[]):
 }
 
 /**
- * An instance above which no write was acknowledged before these offers; infinite with fewer than Q of them. Any Q
- * include a correct member that has accepted the write's batch. Its certificate proves the instance before that batch,
- * which caps the claims of the others.
+ * An instance above which no write was acknowledged before these offers, unless the newest known view has ended at or
+ * below it. Infinite with fewer than Q offers from that view or an earlier one. The argument is in
+ * docs/internals/protocol/safety.md, "Fresh backups".
  */
 export function acknowledgedBound(chain: ViewChain, offers: readonly CheckedOffer[]): number {
-  const claim = offers.map(({ accepted }) => accepted).sort((a, b) => a - b)[chain.newest.quorum - 1];
-  return claim === undefined ? Number.POSITIVE_INFINITY : Math.min(claim, knownDecided(chain, offers) + 1);
+  const { id, quorum } = chain.newest;
+  const claims = offers.filter(({ isAhead }) => !isAhead).map(({ accepted }) => accepted);
+  const claim = claims.sort((a, b) => a - b)[quorum - 1];
+  if (claim === undefined) return Number.POSITIVE_INFINITY;
+  // The quorum that accepted a write in an earlier view may have no correct member in common with this one.
+  return Math.max(chain.firstInstanceOf(id) - 1, Math.min(claim, knownDecided(chain, offers) + 1));
 }
 
 /** At most one of each member. */
@@ -127,9 +135,14 @@ export interface PlanQuestion {
   readonly proven: number;
   /** Allows a large checkpoint although fewer than W members offer any. */
   readonly allowsUnconfirmedSize?: boolean;
+  /** The checkpoint of which an earlier plan has fetched chunks. */
+  readonly heldRoot?: Digest | null;
 }
 
-/** Prefers members that have not failed, then a log that a correct member has, then a short one. */
+/**
+ * Prefers members that have not failed, then a checkpoint that is partly fetched, then a log that a correct member has,
+ * then a short one.
+ */
 export function choosePlan(question: PlanQuestion): Plan | null {
   const { chain, offers, failures, allowsUnconfirmedSize } = question;
   const bytesMax =
@@ -145,7 +158,9 @@ export function choosePlan(question: PlanQuestion): Plan | null {
       // Once a plan is new enough, a later end gains nothing.
       const newness = question.least > 0 ? 0 : plan.end;
       const isPlentiful = holders >= chain.newest.weakQuorum;
-      const rank = [-failures.countOf(plan.donor), Number(isPlentiful), newness, header.instance - plan.end, plan.end];
+      const isHeld = plan.root === question.heldRoot;
+      const preferred = [-failures.countOf(plan.donor), Number(isHeld), Number(isPlentiful)];
+      const rank = [...preferred, newness, header.instance - plan.end, plan.end];
       if (!best || higher(rank, best.rank)) best = { plan, rank };
     }
   }

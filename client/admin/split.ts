@@ -2,9 +2,10 @@
  * Recognizes a split (protocol section 6, "Splits") in what the members report. f liars cannot make it appear, and it
  * does not tell which members are right.
  */
-import type { StatusAnswer } from "../../client/admin/replica-status.ts";
+
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import { type ReportedStatus, SPLIT_ADVICE, SPLIT_ALARM } from "../../protocol/status.ts";
+import type { StatusAnswer } from "./replica-status.ts";
 
 type Sizes = Pick<View, "f" | "mode" | "quorum">;
 

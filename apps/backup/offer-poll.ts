@@ -71,15 +71,14 @@ export class OfferPoll {
     // In crash mode two quorums may share only a member that has lost its disk, and nobody is late on purpose.
     const enough = mode === "cft" ? n : quorum;
     do await waitFor(clock, ROUND_MS, Promise.all(this.#pending.values()));
-    while (this.#answers.size < n && this.offers.length < enough);
+    while (this.#answers.size < n && this.offers.filter(({ isAhead }) => !isAhead).length < enough);
   }
 
-  /** Renews one member's offer during a download. If that fails, as on a full line, the old one stays. */
-  async renew(member: Member): Promise<void> {
-    if (this.#pending.has(member.id)) return;
-    const asking = this.#askMember(member, 0, { keepsOffer: true });
-    this.#pending.set(member.id, asking);
-    await asking;
+  /** Renews the offers during a download, without waiting. If a request fails, as on a full line, the old one stays. */
+  renew(): void {
+    for (const member of this.#options.chain.newest.members) {
+      if (!this.#pending.has(member.id)) this.#pending.set(member.id, this.#askMember(member, 0, { keepsOffer: true }));
+    }
   }
 
   async #askMember(

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { cacheSignatures } from "../../../../cli/snapshot/offer-poll.ts";
+import { cacheSignatures } from "../../../../apps/backup/offer-poll.ts";
 import { concat, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto, signKeyOf } from "../../../../protocol/crypto/node.ts";
 

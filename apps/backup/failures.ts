@@ -4,6 +4,7 @@
  * data; whenever it merely fails to deliver, it is left out for twice as long.
  */
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { WaitLimit } from "./wait-limit.ts";
 
 const FIRST_BACKOFF_MS = 2_000;
 
@@ -20,16 +21,15 @@ export class PlanFailed extends Error {
 }
 
 export class Failures {
-  /**
-   * The time that the save has spent without a plan. Backoffs count only this time, so its limit also ends the retries.
-   */
-  waitedMs = 0;
   readonly #view: View;
+  /** Backoffs count only the time without a plan, so its limit also ends the retries. */
+  readonly #wait: Pick<WaitLimit, "waitedMs">;
   readonly #excluded = new Set<ReplicaId>();
   readonly #disputes = new Map<ReplicaId, Set<ReplicaId>>();
   readonly #backoffs = new Map<ReplicaId, { readonly times: number; readonly untilMs: number }>();
 
-  constructor(view: View) {
+  constructor(view: View, wait: Pick<WaitLimit, "waitedMs">) {
+    this.#wait = wait;
     this.#view = view;
   }
 
@@ -39,7 +39,7 @@ export class Failures {
 
   backOff(member: ReplicaId): void {
     const times = this.#backoffs.get(member)?.times ?? 0;
-    this.#backoffs.set(member, { times: times + 1, untilMs: this.waitedMs + FIRST_BACKOFF_MS * 2 ** times });
+    this.#backoffs.set(member, { times: times + 1, untilMs: this.#wait.waitedMs + FIRST_BACKOFF_MS * 2 ** times });
   }
 
   /** Records that the witness's root differs from the donor's state, so one of the two is faulty. */
@@ -60,7 +60,7 @@ export class Failures {
   }
 
   maySend(member: ReplicaId): boolean {
-    return !this.#excluded.has(member) && this.waitedMs >= (this.#backoffs.get(member)?.untilMs ?? 0);
+    return !this.#excluded.has(member) && this.#wait.waitedMs >= (this.#backoffs.get(member)?.untilMs ?? 0);
   }
 
   mayWitness({ donor, witness }: { donor: ReplicaId; witness: ReplicaId }): boolean {

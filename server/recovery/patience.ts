@@ -1,0 +1,38 @@
+/**
+ * How long the fetch of a state waits for a member (protocol section 6, "Slow links"). Each limit doubles when it has
+ * ended an attempt, so a fetch finishes on any link.
+ */
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { SILENCE_US } from "./answer-timeout.ts";
+
+/**
+ * Another donor may make the fetched data useless, so each limit is at least this fraction of the time that it took.
+ */
+const INVESTED_SHARE = 1 / 4;
+/** Another donor is tried after this multiple of `silenceUs` without log. */
+export const LOG_SILENCE_TIMES = 2;
+/** Another donor is tried after this many periods in which the log trickles in. */
+export const LOG_TRICKLE_PERIODS = 12;
+
+/** `investedUs` is the time that the present donor's chunks have taken. */
+export class Patience {
+  #periodUs = SILENCE_US;
+  readonly #silenceUs = new Map<ReplicaId, number>();
+
+  /** The time that a donor has before its speed is judged. */
+  periodUs(investedUs: number): number {
+    return Math.max(this.#periodUs, INVESTED_SHARE * investedUs);
+  }
+
+  silenceUs(member: ReplicaId, investedUs: number): number {
+    return Math.max(this.#silenceUs.get(member) ?? SILENCE_US, INVESTED_SHARE * investedUs);
+  }
+
+  wasSlow(): void {
+    this.#periodUs *= 2;
+  }
+
+  dropped(donor: ReplicaId): void {
+    this.#silenceUs.set(donor, 2 * this.silenceUs(donor, 0));
+  }
+}
