@@ -57,6 +57,7 @@ export const REJECTIONS: Readonly<Record<string, LieKind | null>> = {
   OFFER_CERTIFICATE: null,
   OFFER_WRITE: null,
   HISTORY_DIVERGES: null,
-  HISTORY_PROOF: null,
   SYNC_CONTRADICTS: null,
+  // The votes are counted in the receiver's view of that instance, which differs if either side has another history.
+  HISTORY_PROOF: null,
 };

@@ -21,7 +21,7 @@ import { assert, type Rejection, reject } from "../../protocol/base/errors.ts";
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { certificateChecksAt, type SignatureCheck, type ViewAt } from "../../protocol/ordering/certificate.ts";
+import type { SignatureCheck, ViewAt } from "../../protocol/ordering/certificate.ts";
 import type { Certificate, Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
@@ -33,13 +33,12 @@ import { type HistoryEffect, OtherHistories, type OtherHistory } from "./other-h
 import {
   type Anchor,
   anchoredCount,
+  judgeSegment,
   type ProvenBatch,
-  provenCount,
   type Range,
   type Segment as Received,
   rangeOf,
   segmentOf,
-  statusChecks,
 } from "./segments.ts";
 
 /** A gap this small is usually closed by votes, so it is fetched only after `SMALL_GAP_WAIT_US` without a decision. */
@@ -446,37 +445,32 @@ export class CatchUp {
     this.#lacks.delete(from);
     const { crypto, view } = this.#context;
     const { proof } = message;
-    const received = segmentOf(crypto, view, message);
     const bytes = message.batches.reduce((sum, batch) => sum + batch.length, 0);
-    const segment: Segment = { ...received, source: from, bytes, certificate: null, proven: 0 };
-    const count = proof ? provenCount(crypto, view, received, proof) : 0;
-    // A certificate for the first batch proves no new batch. It is still verified, because a replica that lost its
-    // journal needs a newer certificate. One for an earlier instance is ignored.
-    const about = proof !== null && proof.certificate.instance >= message.from;
-    const checks = about ? certificateChecksAt(this.#context.viewAt, proof.certificate) : "unknown";
-    // The certificate contradicts the batches or lacks a quorum of voters, so no correct member has sent it.
-    if (count === "false" || checks === null) {
+    const segment: Segment = { ...segmentOf(crypto, view, message), source: from, bytes, certificate: null, proven: 0 };
+    const verdict = judgeSegment(this.#context, segment, { proof });
+    if (verdict.type === "contradicted" || verdict.type === "noQuorum") {
       this.#requests.avoid(from, "its proof is invalid");
       this.#ask();
       return reject("ignore", "HISTORY_PROOF");
     }
-    if (!about || checks === "unknown") {
+    if (verdict.type !== "signed") {
       // There is no certificate to verify, or its view is not known yet. The segment is kept as unproven, because an
       // anchor, the view link or STATUS messages may still prove it.
       this.#keep(segment);
       return null;
     }
+    // Even a certificate that proves no batch is verified, because a replica that lost its journal needs a newer one.
     this.#verifying.add(segment);
-    this.#context.verify(checks, (valid) => {
+    this.#context.verify(verdict.checks, (valid) => {
       this.#verifying.delete(segment);
-      if (valid.includes(false)) {
+      if (!verdict.holds(valid)) {
         this.#requests.avoid(from, "its certificate is invalid");
         this.#context.emit({ type: "misbehaved", replica: from, code: "HISTORY_CERTIFICATE" });
         this.#ask();
         return;
       }
-      segment.certificate = proof.certificate;
-      segment.proven = count;
+      segment.certificate = proof?.certificate ?? null;
+      segment.proven = verdict.count;
       this.#keep(segment);
     });
     return null;
@@ -540,7 +534,7 @@ export class CatchUp {
       // The last batch of an idle cluster has no certificate above it, so only STATUS messages can prove it. If they do
       // not, the range must be free to be requested from another member.
       this.#segments.delete(segment.from);
-      if (!this.#proveByStatus(segment)) this.#requests.avoid(source, "its batches have no proof");
+      if (!this.#proveByStatus(segment, skipped)) this.#requests.avoid(source, "its batches have no proof");
       return false;
     }
     if (this.#course) for (const { bytes } of batches) this.#course.bytes += bytes.length;
@@ -557,31 +551,25 @@ export class CatchUp {
       : 0;
   }
 
-  /** W signed STATUS messages that name a batch prove it and all below it. False if there are too few to try. */
-  #proveByStatus(segment: Segment): boolean {
-    const { view } = this.#context;
-    for (let index = segment.batches.length - 1; index >= 0; index--) {
-      const batch = segment.batches[index] as ProvenBatch;
-      if (batch.instance <= this.#chain.lastDecided.instance) return false;
-      const { members, checks } = statusChecks(view, this.#claims.statuses, batch);
-      // Fewer than W members might all be faulty, but a lower batch may have enough.
-      if (checks.length < view.weakQuorum) continue;
-      this.#verifying.add(segment);
-      this.#context.verify(checks, (valid) => {
-        this.#verifying.delete(segment);
-        members.forEach((replica, at) => {
-          if (!valid[at]) this.#context.emit({ type: "misbehaved", replica, code: "STATUS_SIGNATURE" });
-        });
-        if (valid.filter((ok) => ok).length < view.weakQuorum) {
-          this.#requests.avoid(segment.source, "too few replicas confirm its batches");
-          this.#ask();
-          return;
-        }
-        segment.proven = index + 1;
-        this.#keep(segment);
+  /** False if too few STATUS messages name a batch after the first `known`. */
+  #proveByStatus(segment: Segment, known: number): boolean {
+    const verdict = judgeSegment(this.#context, segment, { statuses: this.#claims.statuses, known });
+    if (verdict.type !== "signed") return false;
+    this.#verifying.add(segment);
+    this.#context.verify(verdict.checks, (valid) => {
+      this.#verifying.delete(segment);
+      verdict.checks.forEach(({ member: replica }, at) => {
+        if (replica !== undefined && !valid[at])
+          this.#context.emit({ type: "misbehaved", replica, code: "STATUS_SIGNATURE" });
       });
-      return true;
-    }
-    return false;
+      if (verdict.holds(valid)) {
+        segment.proven = verdict.count;
+        this.#keep(segment);
+      } else {
+        this.#requests.avoid(segment.source, "too few replicas confirm its batches");
+        this.#ask();
+      }
+    });
+    return true;
   }
 }

@@ -11,23 +11,14 @@
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { holdsReconfiguration } from "../../protocol/ordering/batch.ts";
-import { certificateChecksAt, type ViewAt } from "../../protocol/ordering/certificate.ts";
-import type { Certificate, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ViewAt } from "../../protocol/ordering/certificate.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
 import type { Offers } from "./offers.ts";
 import type { ProvenLog } from "./proven-log.ts";
-import {
-  type ProvenBatch,
-  prefix,
-  provenCount,
-  type Range,
-  rangeOf,
-  type Segment,
-  segmentOf,
-  statusChecks,
-} from "./segments.ts";
+import { judgeSegment, type ProvenBatch, prefix, type Range, rangeOf, type Segment, segmentOf } from "./segments.ts";
 import type { TransferPort } from "./transfer-contract.ts";
 
 /** A member that had nothing new is asked again after this long. */
@@ -138,65 +129,50 @@ export class LogFetch {
       this.#lacksBelow.set(from, Math.max(this.#lacksBelow.get(from) ?? 0, message.from + 1));
       return;
     }
-    const { crypto, view, viewAt } = this.#options;
+    const { crypto, view, port, offers, log } = this.#options;
     const segment = segmentOf(crypto, view, message);
     const { proof } = message;
-    const count = proof ? provenCount(crypto, view, segment, proof) : 0;
-    const checks = proof && count !== 0 ? certificateChecksAt(viewAt, proof.certificate) : [];
-    if (count === "false" || checks === null) {
-      // The certificate contradicts the batches or lacks a quorum of voters, so no correct member has sent it.
+    const verdict = judgeSegment(this.#options, segment, { proof });
+    // A transfer can do without a certificate that covers no batch, so it blames nobody for the votes in one.
+    if (verdict.type === "contradicted" || (verdict.type === "noQuorum" && verdict.count > 0)) {
       this.#lied(from, "HISTORY_CHAIN");
-      return;
+    } else if (proof && verdict.type === "signed" && verdict.count > 0) {
+      this.#checking.set(from, rangeOf(segment));
+      port.verify(verdict.checks, (valid) => {
+        this.#checking.delete(from);
+        if (!verdict.holds(valid)) return this.#lied(from, "HISTORY_CERTIFICATE");
+        offers.proven(proof.certificate);
+        this.#add(from, prefix(segment, verdict.count));
+        // A certificate does not prove its own batch, and in an idle cluster no later certificate will come.
+        if (verdict.count < segment.batches.length) this.#proveByStatus(from, segment, verdict.count);
+      });
+    } else if (!this.#proveByStatus(from, segment, 0) && verdict.type === "signed" && log.baseDigest === null) {
+      // A certificate for the first batch still proves the digest below it, against which the checkpoint is checked.
+      port.verify(verdict.checks, (valid) => {
+        if (verdict.holds(valid)) this.#add(from, prefix(segment, 0));
+      });
     }
-    if (!proof || count === 0 || checks === "unknown") {
-      // A certificate for the first batch proves only the history below it. Only STATUS messages can prove the batch.
-      this.#checkStatuses(from, segment, 0, proof?.certificate ?? null);
-      return;
-    }
-    this.#checking.set(from, rangeOf(segment));
-    this.#options.port.verify(checks, (valid) => {
-      this.#checking.delete(from);
-      if (!valid.every((ok) => ok)) {
-        this.#lied(from, "HISTORY_CERTIFICATE");
-        return;
-      }
-      this.#options.offers.proven(proof.certificate);
-      this.#add(from, prefix(segment, count));
-      // A certificate does not prove its own batch, and in an idle cluster no later certificate will come.
-      if (count < segment.batches.length) this.#checkStatuses(from, segment, count, null);
-    });
   }
 
-  /**
-   * Tries to prove the batches after the first `proven` with W signed STATUS messages. Failing that, a certificate for
-   * the first batch still proves the history digest below it.
-   */
-  #checkStatuses(from: ReplicaId, segment: Segment, proven: number, certificate: Certificate | null): void {
-    const { offers, port, view, crypto } = this.#options;
-    for (let count = segment.batches.length; count > proven; count--) {
-      const last = segment.batches[count - 1] as ProvenBatch;
-      const { checks } = statusChecks(view, offers.statuses, last);
-      // Fewer than W members might all be faulty, but a lower batch may have enough.
-      if (checks.length < view.weakQuorum) continue;
-      // A reconfiguration ends the view, so STATUS messages do not suffice for it (invariant 3).
-      const usable = holdsReconfiguration(crypto, last.bytes) ? count - 1 : count;
-      this.#checking.set(from, rangeOf(segment));
-      port.verify(checks, (valid) => {
-        this.#checking.delete(from);
-        // An invalid STATUS is the fault of its signer, so the sender of the batches does not count as a liar.
-        if (valid.filter((ok) => ok).length >= view.weakQuorum) this.#add(from, prefix(segment, usable));
-        else this.#requests.avoid(from, "too few replicas confirm its batches", NOTHING_NEW_US);
-      });
-      return;
+  /** False if too few STATUS messages name a batch after the first `known`. */
+  #proveByStatus(from: ReplicaId, segment: Segment, known: number): boolean {
+    const { offers, port, crypto } = this.#options;
+    const verdict = judgeSegment(this.#options, segment, { statuses: offers.statuses, known });
+    if (verdict.type !== "signed") {
+      this.#requests.avoid(from, "it sent no proven batch", NOTHING_NEW_US);
+      return false;
     }
-    this.#requests.avoid(from, "it sent no proven batch", NOTHING_NEW_US);
-    const fits = certificate?.instance === segment.from;
-    const checks = fits ? certificateChecksAt(this.#options.viewAt, certificate) : null;
-    // This certificate can add only the digest against which the checkpoint is checked, which may be known already.
-    if (!checks || checks === "unknown" || this.#options.log.baseDigest !== null) return;
-    port.verify(checks, (valid) => {
-      if (valid.every((ok) => ok)) this.#add(from, prefix(segment, 0));
+    const { count } = verdict;
+    // A reconfiguration ends the view, so STATUS messages do not suffice for it (invariant 3).
+    const usable = holdsReconfiguration(crypto, (segment.batches[count - 1] as ProvenBatch).bytes) ? count - 1 : count;
+    this.#checking.set(from, rangeOf(segment));
+    port.verify(verdict.checks, (valid) => {
+      this.#checking.delete(from);
+      // An invalid STATUS is the fault of its signer, so the sender of the batches does not count as a liar.
+      if (verdict.holds(valid)) this.#add(from, prefix(segment, usable));
+      else this.#requests.avoid(from, "too few replicas confirm its batches", NOTHING_NEW_US);
     });
+    return true;
   }
 
   #add(from: ReplicaId, segment: Segment): void {

@@ -8,7 +8,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type BatchDigests, hashBatch, historyDigest } from "../../protocol/ordering/batch.ts";
-import type { SignatureCheck } from "../../protocol/ordering/certificate.ts";
+import { certificateChecksAt, type SignatureCheck, type ViewAt } from "../../protocol/ordering/certificate.ts";
 import { type HistoryProof, type MessageOf, statusStatement } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
@@ -49,10 +49,53 @@ export function segmentOf(crypto: Crypto, view: View, message: MessageOf<"HISTOR
   return { from: message.from, previous: message.previous, batches };
 }
 
-/**
- * How many batches the certificate proves; the caller must verify its signatures. "false" if the segment contradicts
- * its own certificate, which only a faulty member's can.
- */
+/** The proof that came with a segment, or the members' STATUS messages for its batches after the first `known`. */
+export type Evidence =
+  | { readonly proof: HistoryProof | null }
+  | { readonly statuses: ReadonlyMap<ReplicaId, MessageOf<"STATUS">>; readonly known: number };
+
+/** `member` is set if the signer itself sent the signature, and so is to blame for an invalid one. */
+type SegmentCheck = SignatureCheck & { readonly member?: ReplicaId };
+
+/** `count` is the number of batches, from the first, that the evidence covers. */
+export type Verdict =
+  | { readonly type: "unproven" | "contradicted" }
+  /** The certificate's votes are no quorum of the view that this replica has for its instance. */
+  | { readonly type: "noQuorum"; readonly count: number }
+  /** The batches and the digest below them are proven if the results of `checks` pass `holds`. */
+  | {
+      readonly type: "signed";
+      readonly count: number;
+      readonly checks: readonly SegmentCheck[];
+      readonly holds: (valid: readonly boolean[]) => boolean;
+    };
+
+/** What the evidence proves about a segment, which must not be empty. The caller decides whom to blame. */
+export function judgeSegment(
+  { crypto, view, viewAt }: { readonly crypto: Crypto; readonly view: View; readonly viewAt: ViewAt },
+  segment: Segment,
+  evidence: Evidence,
+): Verdict {
+  if ("statuses" in evidence) {
+    const holds = (valid: readonly boolean[]): boolean => valid.filter((ok) => ok).length >= view.weakQuorum;
+    for (let count = segment.batches.length; count > evidence.known; count--) {
+      const checks = statusChecks(view, evidence.statuses, segment.batches[count - 1] as ProvenBatch);
+      // Fewer than W members might all be faulty, but a lower batch may have enough.
+      if (checks.length >= view.weakQuorum) return { type: "signed", count, checks, holds };
+    }
+    return { type: "unproven" };
+  }
+  const { proof } = evidence;
+  if (!proof || proof.certificate.instance < segment.from) return { type: "unproven" };
+  const count = provenCount(crypto, view, segment, proof);
+  if (count === "false") return { type: "contradicted" };
+  const checks = certificateChecksAt(viewAt, proof.certificate);
+  if (checks === "unknown") return { type: "unproven" };
+  if (checks === null) return { type: "noQuorum", count };
+  return { type: "signed", count, checks, holds: (valid) => !valid.includes(false) };
+}
+
+/** How many batches the certificate proves if its signatures are valid; "false" if the segment contradicts it. */
 export function provenCount(crypto: Crypto, view: View, segment: Segment, proof: HistoryProof): number | "false" {
   const { certificate, links } = proof;
   const { from, batches } = segment;
@@ -92,25 +135,17 @@ export function anchoredCount(crypto: Crypto, view: View, { batches }: Segment, 
   return over === anchor.digest ? index + 1 : 0;
 }
 
-/** The members whose STATUS names this history digest, and the checks of their signatures. W valid ones prove it. */
-export function statusChecks(
+/** The signature checks of the STATUS messages that name this history digest. */
+function statusChecks(
   view: View,
   statuses: ReadonlyMap<ReplicaId, MessageOf<"STATUS">>,
-  { instance, digest }: Pick<ProvenBatch, "instance" | "digest">,
-): { readonly members: readonly ReplicaId[]; readonly checks: readonly SignatureCheck[] } {
-  const members: ReplicaId[] = [];
-  const checks: SignatureCheck[] = [];
-  for (const { id, signKey } of view.members) {
+  { instance, digest }: ProvenBatch,
+): SegmentCheck[] {
+  return view.members.flatMap(({ id, signKey: publicKey }) => {
     const status = statuses.get(id);
-    if (status?.decided !== instance || status.digest !== digest) continue;
-    members.push(id);
-    checks.push({
-      publicKey: signKey,
-      statement: statusStatement(view.cluster, status),
-      signature: status.signature,
-    });
-  }
-  return { members, checks };
+    if (status?.decided !== instance || status.digest !== digest) return [];
+    return { member: id, publicKey, statement: statusStatement(view.cluster, status), signature: status.signature };
+  });
 }
 
 /** Reads the timestamp from the batch's header. @throws Malformed */

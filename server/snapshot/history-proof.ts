@@ -6,9 +6,9 @@
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { batchDigestOf } from "../../protocol/ordering/batch.ts";
-import { certificateChecksAt, isVerified } from "../../protocol/ordering/certificate.ts";
+import { isVerified } from "../../protocol/ordering/certificate.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
-import { type ProvenBatch, provenCount, segmentOf } from "../recovery/segments.ts";
+import { judgeSegment, type ProvenBatch, segmentOf } from "../recovery/segments.ts";
 
 /**
  * The prefix of the batches that the certificate proves; empty if it is invalid. Always empty in cft mode, where
@@ -19,12 +19,9 @@ export function provenBatches(crypto: Crypto, chain: ViewChain, history: Message
   const view = chain.genesis;
   if (!proof || batches.length === 0 || view.mode === "cft") return [];
   const segment = segmentOf(crypto, view, history);
-  const count = provenCount(crypto, view, segment, proof);
-  if (count === "false" || count === 0) return [];
-  const checks = certificateChecksAt((instance) => chain.at(instance), proof.certificate);
-  if (checks === null || checks === "unknown") return [];
-  const valid = checks.every((check) => isVerified(crypto, check));
-  return valid ? segment.batches.slice(0, count) : [];
+  const verdict = judgeSegment({ crypto, view, viewAt: (instance) => chain.at(instance) }, segment, { proof });
+  const isProven = verdict.type === "signed" && verdict.holds(verdict.checks.map((check) => isVerified(crypto, check)));
+  return isProven ? segment.batches.slice(0, verdict.count) : [];
 }
 
 /** Shortens a HISTORY to its first `count` proven batches, which the same certificate still proves. */

@@ -232,7 +232,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: log is proven by a certificate whose signatures were verified",
     foundBy: "test/unit/recovery/state-transfer.test.ts",
     file: "server/recovery/log-fetch.ts",
-    find: "if (!valid.every((ok) => ok))",
+    find: "if (!verdict.holds(valid))",
     replace: "if (valid.length === 0)",
   },
   {

@@ -128,7 +128,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4.7: history is learned only with a proof",
     search: "targeted",
     file: "server/recovery/catch-up.ts",
-    find: 'if (!this.#proveByStatus(segment)) this.#requests.avoid(source, "its batches have no proof");',
+    find: 'if (!this.#proveByStatus(segment, skipped)) this.#requests.avoid(source, "its batches have no proof");',
     replace: "this.#chain.learn(segment.batches.slice(skipped), null);",
   },
   {
@@ -137,7 +137,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4.7: the certificate that proves history is verified",
     search: "targeted",
     file: "server/recovery/catch-up.ts",
-    find: "if (valid.includes(false)) {",
+    find: "if (!verdict.holds(valid)) {",
     replace: "if (valid.length === 0) {",
   },
   {
@@ -154,10 +154,10 @@ export const BUGS: readonly Mutation[] = [
     breaks: "verification",
     rule: "4.7: W signed STATUS prove a height, fewer do not",
     search: "targeted",
-    file: "server/recovery/catch-up.ts",
-    find: "(checks.length < view.weakQuorum)",
-    replace: "(checks.length < 1)",
-    also: [{ file: "server/recovery/catch-up.ts", find: "ok).length < view.weakQuorum)", replace: "ok).length < 1)" }],
+    file: "server/recovery/segments.ts",
+    find: "(checks.length >= view.weakQuorum)",
+    replace: "(checks.length >= 1)",
+    also: [{ file: "server/recovery/segments.ts", find: "ok).length >= view.weakQuorum", replace: "ok).length >= 1" }],
   },
   {
     name: "anchor-unchecked",

@@ -1,9 +1,17 @@
 /** Verification of log segments, and the buffer of verified ones (protocol section 6). */
 import { describe, expect, it } from "vitest";
-import type { HistoryProof } from "../../../protocol/ordering/messages.ts";
+import { isVerified } from "../../../protocol/ordering/certificate.ts";
+import type { Certificate, HistoryProof, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { ProvenLog } from "../../../server/recovery/proven-log.ts";
-import { prefix, provenCount, type Segment, segmentOf } from "../../../server/recovery/segments.ts";
-import { crypto, History, viewOfSize } from "./history.ts";
+import {
+  type Evidence,
+  judgeSegment,
+  prefix,
+  provenCount,
+  type Segment,
+  segmentOf,
+} from "../../../server/recovery/segments.ts";
+import { crypto, History, signedStatus, viewOfSize } from "./history.ts";
 
 const view = viewOfSize(4, 1);
 const history = new History(view, 60);
@@ -48,6 +56,45 @@ describe("verifying a fetched log segment against a quorum certificate", () => {
     expect(provenCount(crypto, view, shifted, proof(21, 21))).toBe("false");
     const altered = segmentOf(crypto, view, { ...base, previous: honest.previous, batches: batches.toReversed() });
     expect(provenCount(crypto, view, altered, proof(15))).toBe("false");
+  });
+});
+
+describe("the verdict on a segment of instances 10 to 20", () => {
+  /** A proof whose certificate is altered. */
+  const altered = (at: number, change: Partial<Certificate>): Evidence => ({
+    proof: { links: [], certificate: { ...history.certificate(at), ...change } },
+  });
+  const votesAt = (at: number): Certificate["votes"] => history.certificate(at).votes;
+  const status = (member: number, at: number): MessageOf<"STATUS"> => signedStatus(member, at, history.digest(at));
+  const heard = (known: number, ...statuses: MessageOf<"STATUS">[]): Evidence => ({
+    statuses: new Map(statuses.entries()),
+    known,
+  });
+
+  it.each<[string, Evidence, string]>([
+    ["no proof", { proof: null }, "unproven"],
+    ["a certificate below it, even without votes", altered(9, { votes: [] }), "unproven"],
+    ["a certificate of a view that is not known yet", altered(15, { view: 1 }), "unproven"],
+    ["a certificate for another digest", altered(15, { digest: history.digest(14) }), "contradicted"],
+    ["a contradiction in an unknown view", altered(15, { view: 1, digest: history.digest(14) }), "contradicted"],
+    ["too few votes", altered(15, { votes: votesAt(15).slice(1) }), "noQuorum 5"],
+    ["too few votes for its first batch", altered(10, { votes: [] }), "noQuorum 0"],
+    ["a certificate above it", { proof: proof(21, 21) }, "proven 11"],
+    ["a certificate for its first batch", { proof: proof(10) }, "proven 0"],
+    ["votes for another instance", altered(15, { votes: votesAt(14) }), "forged 5"],
+    ["W STATUS for its last batch", heard(0, status(0, 20), status(1, 20)), "proven 11"],
+    ["one STATUS for its last batch", heard(0, status(0, 20)), "unproven"],
+    ["W STATUS only for a lower batch", heard(0, status(0, 20), status(1, 15), status(2, 15)), "proven 6"],
+    ["W STATUS only for a known batch", heard(6, status(0, 15), status(1, 15)), "unproven"],
+    ["W STATUS with different digests", heard(0, status(0, 20), signedStatus(1, 20, history.digest(19))), "unproven"],
+    ["W STATUS, one of them forged", heard(0, status(0, 20), status(0, 20)), "forged 11"],
+    ["W STATUS and a forged one", heard(0, status(0, 20), status(1, 20), status(0, 20)), "proven 11"],
+  ])("judges %s", (_name, evidence, expected) => {
+    const verdict = judgeSegment({ crypto, view, viewAt: () => view }, segment(10, 20), evidence);
+    if (verdict.type === "signed") {
+      const holds = verdict.holds(verdict.checks.map((check) => isVerified(crypto, check)));
+      expect(`${holds ? "proven" : "forged"} ${verdict.count}`).toBe(expected);
+    } else expect(Object.values(verdict).join(" ")).toBe(expected);
   });
 });
 
