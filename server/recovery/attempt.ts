@@ -9,6 +9,7 @@
  * 4. No limit assumes a bandwidth. Each grows with the failed attempts, and with the time that this one has invested.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
@@ -20,6 +21,7 @@ import type { DonorChoice } from "./donor-choice.ts";
 import type { DonorSearch } from "./donor-search.ts";
 import type { LogFetch } from "./log-fetch.ts";
 import type { Offers } from "./offers.ts";
+import { ATTEMPT_TRANSITIONS, type AttemptPhase, assertTransition } from "./phases.ts";
 import type { ProvenLog } from "./proven-log.ts";
 import { timestampMsOf } from "./segments.ts";
 import type { StagingReport, TransferEffect, TransferPort } from "./transfer-contract.ts";
@@ -76,10 +78,8 @@ export class Attempt {
   /** True if no chunks were staged by an earlier attempt or process. */
   readonly #startedEmpty: boolean;
   readonly #witnesses: Witnesses;
-  /** "busy" while batches are executed on the staged state or its root is computed, "ready" between such steps. */
-  #stage: "fetching" | "loading" | "ready" | "busy" = "fetching";
+  #phase: AttemptPhase = "fetching";
   #place: Position;
-  #believed = false;
   readonly #startedUs: number;
   #progressUs: number;
   /** How long the chunks have taken, up to the last one that was written. */
@@ -137,7 +137,12 @@ export class Attempt {
   }
 
   get believed(): boolean {
-    return this.#believed;
+    return this.#phase === "believed" || this.#phase === "finishing";
+  }
+
+  #enter(next: AttemptPhase): void {
+    assertTransition(ATTEMPT_TRANSITIONS, this.#phase, next);
+    this.#phase = next;
   }
 
   /** True if all chunks have arrived and the attempt is waiting for log batches. */
@@ -146,16 +151,16 @@ export class Attempt {
   }
 
   get phase(): "checkpoint" | "log" | "verify" {
-    if (this.#stage === "fetching" || this.#stage === "loading") return "checkpoint";
+    if (this.#phase === "fetching" || this.#phase === "loading") return "checkpoint";
     const { log } = this.#options;
-    return this.#believed || this.#stage === "busy" || log.through > log.base ? "log" : "verify";
+    return this.#phase === "ready" && log.through <= log.base ? "verify" : "log";
   }
 
   /** The instance from which members are asked for roots; 0 if enough are known. */
   get rootsFrom(): number {
     const { instance } = this.#place;
     // A request for roots can make every member compute a checkpoint, so it is sent only while roots are missing.
-    if (this.#believed || this.#witnesses.enough(instance, this.#reachable)) return 0;
+    if (this.believed || this.#witnesses.enough(instance, this.#reachable)) return 0;
     return Math.max(1, instance);
   }
 
@@ -191,7 +196,7 @@ export class Attempt {
   }
 
   onReport(report: Extract<StagingReport, { type: "completed" | "replayed" | "root" | "tried" }>): void {
-    this.#stage = "ready";
+    this.#enter(this.believed ? "believed" : "ready");
     if (report.type === "root") this.#witnesses.add(report.instance, report.root);
     if (report.type === "tried") this.trial.tried(report.instance, report.root);
   }
@@ -200,24 +205,24 @@ export class Attempt {
   advance(): AttemptOutcome | null {
     const fault = this.#historyFault();
     if (fault) return { type: "lied", code: fault };
-    if (this.#stage === "fetching") return this.#fetch();
-    // A step is still running on the staged state, and the next one depends on its report.
-    if (this.#stage !== "ready") return null;
-    if (!this.#believed) this.#judgeRoots();
+    if (this.#phase === "fetching") return this.#fetch();
+    if (this.#phase === "ready") this.#judgeRoots();
     // Only the log that is already buffered is passed on. The replica catches up with the rest after its start.
-    if (this.#believed) return this.#replay(Number.POSITIVE_INFINITY) ? null : { type: "complete" };
+    if (this.#phase === "believed") return this.#replay(Number.POSITIVE_INFINITY) ? null : { type: "complete" };
+    // A step is still running on the staged state, and the next one depends on its report.
+    if (this.#phase !== "ready") return null;
     if (this.#witnesses.refuted) return { type: "lied", code: "CHECKPOINT_ROOT" };
     this.#towardsRoot();
     if (this.#logTrickles()) return { type: "slow" };
     // If a local step has just begun, the attempt is not waiting for any member, so it cannot have stalled.
-    return this.#stage === "ready" ? this.#stalled() : null;
+    return this.#phase === "ready" ? this.#stalled() : null;
   }
 
   #logTrickles(): boolean {
     const { port, donors } = this.#options;
     const nowUs = port.nowUs();
     this.#logWaitUs += nowUs - (this.#logWaitSinceUs ?? nowUs);
-    const waits = this.#stage === "ready" && this.#needsLog;
+    const waits = this.#phase === "ready" && this.#needsLog;
     this.#logWaitSinceUs = waits ? nowUs : null;
     // Each batch restarts the stall timeout, so a faulty member could send them one by one for ever (invariant 3).
     // Without another donor, slow log is still better than none.
@@ -251,7 +256,7 @@ export class Attempt {
   #fetch(): AttemptOutcome | null {
     const { fetch, donor } = this;
     if (fetch.complete) {
-      this.#stage = "loading";
+      this.#enter("loading");
       this.#options.emit({ type: "complete", place: this.#place, donor });
       return null;
     }
@@ -279,7 +284,8 @@ export class Attempt {
   }
 
   #believe(): void {
-    this.#believed = true;
+    assert(this.#witnesses.believed && !this.#witnesses.refuted, "only a confirmed state is believed");
+    this.#enter("believed");
     this.#options.emit({ type: "believed", instance: this.#place.instance });
   }
 
@@ -290,7 +296,7 @@ export class Attempt {
     // If no root lies within the provable log, or the log up to it has stalled, only a trial can confirm the state.
     // Waiting could deadlock, because the proof of the next instance may need this replica's vote.
     if (next === instance) {
-      this.#stage = "busy";
+      this.#enter("busy");
       this.#witnesses.computing(instance);
       this.#options.emit({ type: "computeRoot", instance });
     } else if (next === null) this.#towardsTrial(this.#reachable);
@@ -303,7 +309,10 @@ export class Attempt {
     const batches = log.take(to, REPLAY_BYTES);
     const last = batches.at(-1);
     if (!last) return false;
-    this.#stage = "busy";
+    const rootAt = this.believed ? null : this.#witnesses.next(this.#place.instance, this.#reachable);
+    assert(rootAt === null || last.instance <= rootAt, "no root is skipped before the state is believed");
+    assert(last.instance === this.#place.instance + batches.length, "the log continues the staged state");
+    this.#enter(this.believed ? "finishing" : "busy");
     this.#place = { instance: last.instance, digest: last.digest, timestampMs: timestampMsOf(last) };
     offers.forgetRootsBelow(last.instance);
     emit({ type: "replay", batches });
@@ -351,11 +360,11 @@ export class Attempt {
   /** False if the message does not answer a trial's request. */
   onTrialBatch(from: ReplicaId, message: MessageOf<"HISTORY">): boolean {
     // A trial needs an idle state, and is pointless once the state is confirmed.
-    if (this.#stage !== "ready" || this.#believed || !this.trial.awaits(from, message, this.#place)) return false;
+    if (this.#phase !== "ready" || !this.trial.awaits(from, message, this.#place)) return false;
     const batch = this.trial.begin(from, message, this.#place);
     // A batch that does not continue the state is not tried; `begin` has already counted it as a mismatch.
     if (batch) {
-      this.#stage = "busy";
+      this.#enter("busy");
       this.#options.emit({ type: "try", batch });
     }
     return true;

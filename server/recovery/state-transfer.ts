@@ -16,12 +16,12 @@
  * step 5 the only roots are directly above the proven log, the batch of that instance is tried (trial.ts).
  *
  * Invariant: a donor is excluded permanently only with proof against it: its bytes contradict themselves or the proven
- * history, or W others have different roots. attempt.ts has the invariants of steps 3 to 7.
+ * history, or W others have different roots. attempt.ts has the invariants of steps 3 to 7, and phases.ts the phases.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { DebugLog } from "../../protocol/base/debug-log.ts";
-import { assertNever, type QuorateError } from "../../protocol/base/errors.ts";
+import { assert, assertNever, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { SignatureCheck, ViewAt } from "../../protocol/ordering/certificate.ts";
 import { ROUTES } from "../../protocol/ordering/message-routes.ts";
@@ -33,6 +33,7 @@ import type { DonorChoice } from "./donor-choice.ts";
 import { DonorSearch } from "./donor-search.ts";
 import { LogFetch } from "./log-fetch.ts";
 import { Offers } from "./offers.ts";
+import { assertTransition, type Phase, TRANSFER_TRANSITIONS } from "./phases.ts";
 import { ProvenLog } from "./proven-log.ts";
 import type { StagingReport, TransferEffect, TransferInput, TransferPort, TransferState } from "./transfer-contract.ts";
 
@@ -67,11 +68,9 @@ export class StateTransfer {
   #nowUs = 0;
   #held = new Map<Digest, number>();
   #offersAskedUs = Number.NEGATIVE_INFINITY;
-  #attempt: Attempt | null = null;
+  #phase: Phase<Attempt> = { type: "searching" };
   /** Whether the attempt's checkpoint was confirmed when it was chosen. */
   #isCommon = false;
-  #discarding = false;
-  #finished = false;
   readonly #sources = new Set<ReplicaId>();
   /** The members whose data this process could not handle, by error code. */
   readonly #unsupported = new Map<string, Set<ReplicaId>>();
@@ -110,13 +109,13 @@ export class StateTransfer {
       log: this.#log,
       proven: (from) => {
         this.#sources.add(from);
-        this.#attempt?.onLog();
+        this.#phase.attempt?.onLog();
       },
     });
   }
 
   get state(): TransferState {
-    const attempt = this.#attempt;
+    const { attempt } = this.#phase;
     const sources = this.#options.view.members.map(({ id }) => id).filter((id) => this.#sources.has(id));
     const { bytes = 0, receivedBytes = 0, partialBytes = 0 } = attempt?.fetch ?? {};
     const bytesTotal = attempt?.header.bytes ?? 0;
@@ -138,11 +137,18 @@ export class StateTransfer {
   /** The effects must be performed in order. Not reentrant. */
   step(input: TransferInput): readonly TransferEffect[] {
     this.#effects = [];
-    if (!this.#finished) {
-      this.#take(input);
-      if (input.type !== "progress" && !this.#finished) this.#advance();
-    }
+    if (!this.#finished) this.#take(input);
+    if (!this.#finished && input.type !== "progress") this.#advance();
     return this.#effects;
+  }
+
+  get #finished(): boolean {
+    return this.#phase.type === "finished";
+  }
+
+  #enter(next: Phase<Attempt>): void {
+    assertTransition(TRANSFER_TRANSITIONS, this.#phase.type, next.type);
+    this.#phase = next;
   }
 
   #take(input: TransferInput): void {
@@ -161,12 +167,12 @@ export class StateTransfer {
         return;
       case "progress":
         this.#logFetch.onProgress(input.from, input.progress);
-        this.#attempt?.fetch.onProgress(input.from, input.progress);
-        this.#attempt?.trial.onProgress(input.from, input.progress);
+        this.#phase.attempt?.fetch.onProgress(input.from, input.progress);
+        this.#phase.attempt?.trial.onProgress(input.from, input.progress);
         return;
       case "connected":
         this.#logFetch.connected(input.peer);
-        this.#attempt?.fetch.reconnected(input.peer);
+        this.#phase.attempt?.fetch.reconnected(input.peer);
         this.#askOffer(input.peer);
         return;
       case "disconnected":
@@ -179,7 +185,7 @@ export class StateTransfer {
         return;
       }
       case "discarded":
-        this.#discarding = false;
+        this.#enter({ type: "searching" });
         this.#held = new Map(input.held);
         return;
       default:
@@ -189,7 +195,7 @@ export class StateTransfer {
 
   /** Ignored if the donor was dropped meanwhile: `discarded` will report which chunks are on disk. */
   #onReport(input: Exclude<StagingReport, { type: "discarded" }>): void {
-    const attempt = this.#attempt;
+    const { attempt } = this.#phase;
     if (!attempt) return;
     attempt.progressed();
     switch (input.type) {
@@ -207,11 +213,11 @@ export class StateTransfer {
         attempt.onReport(input);
         return;
       case "unusable":
-        this.#lied("CHECKPOINT_UNUSABLE");
+        this.#end(attempt, { type: "lied", code: "CHECKPOINT_UNUSABLE" });
         return;
       case "unsupported":
         this.#countUnsupported(attempt.donor, input.error);
-        if (!this.#finished) this.#drop(input.error.code);
+        if (!this.#finished) this.#drop(attempt, input.error.code);
         return;
       default:
         assertNever(input);
@@ -224,9 +230,7 @@ export class StateTransfer {
   #countUnsupported(member: ReplicaId, error: QuorateError): void {
     const members = this.#unsupported.get(error.code) ?? new Set<ReplicaId>();
     this.#unsupported.set(error.code, members.add(member));
-    if (members.size < this.#options.view.weakQuorum) return;
-    this.#finished = true;
-    this.#effects.push({ type: "unsupported", error });
+    if (members.size >= this.#options.view.weakQuorum) this.#finish({ type: "unsupported", error });
   }
 
   #onMessage(from: ReplicaId, message: Message): void {
@@ -235,7 +239,7 @@ export class StateTransfer {
     if (from === self || !memberOf(view, from)) return;
     // From another view, only messages that carry their own proof count.
     if (message.view !== view.id && ROUTES[message.type].senders !== "members") return;
-    const attempt = this.#attempt;
+    const { attempt } = this.#phase;
     switch (message.type) {
       case "OFFER":
         this.#donors.offered(from);
@@ -264,13 +268,13 @@ export class StateTransfer {
   #askOffer(to: ReplicaId): void {
     const { view, self } = this.#options;
     if (to === self) return;
-    const { rootsFrom } = this.#attempt ?? this.#donors;
+    const { rootsFrom } = this.#phase.attempt ?? this.#donors;
     const message = { type: "FETCH_OFFER", view: view.id, regency: 0, rootsFrom } as const;
     this.#port.send(to, message);
   }
 
   #begin(choice: DonorChoice): void {
-    this.#attempt = new Attempt(choice, {
+    const attempt = new Attempt(choice, {
       ...this.#options,
       port: this.#port,
       offers: this.#offers,
@@ -280,27 +284,17 @@ export class StateTransfer {
       logFetch: this.#logFetch,
       emit: (effect) => this.#effects.push(effect),
     });
+    this.#enter({ type: "attempting", attempt });
     this.#isCommon = this.#donors.isCommon(choice.donor, choice.header);
     this.#log.rebase(choice.header.instance);
     this.#effects.push({ type: "chosen", donor: choice.donor, header: choice.header });
   }
 
-  #lied(code: string): void {
-    const donor = this.#attempt?.donor;
-    if (donor === undefined) return;
-    this.#donors.lied(donor);
-    this.#port.blame(donor, code, true);
-    this.#drop(code);
-  }
-
-  #drop(code: string): void {
-    const attempt = this.#attempt;
-    if (!attempt) return;
+  #drop(attempt: Attempt, code: string): void {
     // Verified chunks stay valid for the next donor, so those still in memory are written first.
     attempt.fetch.flush();
     this.#donors.dropped(attempt.donor);
-    this.#attempt = null;
-    this.#discarding = true;
+    this.#enter({ type: "discarding" });
     // This lowers the floor again, because the next donor's checkpoint may be older than the dropped state.
     this.#offers.forgetRootsBelow(this.#donors.position);
     this.#effects.push({ type: "dropped", donor: attempt.donor, code }, { type: "discard" });
@@ -309,19 +303,18 @@ export class StateTransfer {
   // ---- advancing the transfer
 
   #advance(): void {
-    const intervalUs = !this.#attempt && this.#donors.isUrgent ? FIRST_OFFER_INTERVAL_US : OFFER_INTERVAL_US;
+    const intervalUs = !this.#phase.attempt && this.#donors.isUrgent ? FIRST_OFFER_INTERVAL_US : OFFER_INTERVAL_US;
     if (this.#nowUs - this.#offersAskedUs >= intervalUs) {
       this.#offersAskedUs = this.#nowUs;
       for (const member of this.#options.view.members) this.#askOffer(member.id);
     }
-    // The next attempt must know which chunks are still on disk, and `discarded` has not reported that yet.
-    if (this.#discarding) return;
-    if (!this.#attempt) {
+    // While discarding, no attempt may begin: it must know which chunks are still on disk.
+    if (this.#phase.type === "searching") {
       const choice = this.#donors.next();
       if (choice) this.#begin(choice);
-      else if (this.#donors.needless) this.#needless();
+      else if (this.#donors.needless) this.#finish({ type: "needless" });
     }
-    const attempt = this.#attempt;
+    const { attempt } = this.#phase;
     if (!attempt) return;
     // A confirmed state needs no more log, and a busy cluster would keep supplying it. The donor is spared as a source
     // until its chunks have arrived and only log is missing.
@@ -337,42 +330,43 @@ export class StateTransfer {
         this.#accept(attempt);
         return;
       case "lied":
-        this.#lied(ending.code);
+        this.#donors.lied(attempt.donor);
+        this.#port.blame(attempt.donor, ending.code, true);
+        this.#drop(attempt, ending.code);
         return;
       case "gone":
         // The offer of a dead donor stays, so its checkpoint would otherwise be chosen again and again.
         this.#donors.gone(attempt);
-        this.#drop(ending.code);
+        this.#drop(attempt, ending.code);
         return;
       case "slow":
         this.#donors.wasSlow(attempt.donor);
-        this.#drop("SLOW");
+        this.#drop(attempt, "SLOW");
         return;
       case "dropped":
-        this.#drop(ending.code);
+        this.#drop(attempt, ending.code);
         return;
       case "needless":
-        this.#needless();
+        this.#finish({ type: "needless" });
         return;
       default:
         assertNever(ending);
     }
   }
 
-  #accept({ place, trial }: Attempt): void {
-    this.#finished = true;
+  #accept({ place, trial, believed }: Attempt): void {
+    assert(believed, "only a believed state is accepted");
     // A trial confirms only the state after its batch. Until that instance is executed, some entries may be wrong.
     const settledFrom = place.instance >= trial.settledFrom ? 0 : trial.settledFrom;
     // In bft mode a certificate has the signed votes of Q members. In crash mode it shows only that one member has
     // accepted a batch, so this replica must not keep it as its own.
     const certificate = this.#options.view.mode === "cft" ? null : this.#offers.certificateAt(place.instance);
-    this.#effects.push({ type: "accepted", certificate, place, settledFrom });
+    this.#finish({ type: "accepted", certificate, place, settledFrom });
   }
 
-  /** Ends the transfer; the replica fetches the missing log instead. */
-  #needless(): void {
-    this.#finished = true;
-    this.#effects.push({ type: "needless" });
+  #finish(effect: Extract<TransferEffect, { type: "accepted" | "needless" | "unsupported" }>): void {
+    this.#enter({ type: "finished", attempt: this.#phase.attempt });
+    this.#effects.push(effect);
   }
 
   #verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void {

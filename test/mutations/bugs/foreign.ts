@@ -57,7 +57,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/simulation/tests/donors.test.ts",
     file: "server/recovery/state-transfer.ts",
     find: "this.#countUnsupported(attempt.trial.excuse(), input.unsupported);",
-    replace: 'this.#drop("LEVEL_UNKNOWN");',
+    replace: 'this.#drop(attempt, "LEVEL_UNKNOWN");',
   },
   {
     name: "earlier-root-accuses",
