@@ -152,14 +152,15 @@ export function longestUnused(client: Client, opened: Session | null): Session {
   let oldest: Session | null = null;
   for (const session of client.sessions.values()) {
     if (session === opened) continue;
-    const older =
-      oldest === null ||
-      session.lastInstance < oldest.lastInstance ||
-      (session.lastInstance === oldest.lastInstance && session.number < oldest.number);
-    if (older) oldest = session;
+    if (oldest === null || compareUse(session, oldest) < 0) oldest = session;
   }
   assert(oldest, "a client with too many sessions has one to evict");
   return oldest;
+}
+
+/** The order in which a client's sessions are evicted. */
+export function compareUse(a: Session, b: Session): number {
+  return a.lastInstance - b.lastInstance || a.number - b.number;
 }
 
 function numberAt(key: string, at: number): number {

@@ -6,7 +6,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
-import { SESSIONS_MAX } from "../../../protocol/base/limits.ts";
+import { SESSION_WINDOW, SESSIONS_MAX } from "../../../protocol/base/limits.ts";
 import { newTree } from "../sorted-tree.ts";
 import { CLIENT_SPACE, META_SPACE, numberName, type ReplicatedState, SEQUENCE_SPACE } from "../state.ts";
 import {
@@ -317,6 +317,9 @@ export class ClientStore {
       const { client, session: number, sequence } = parseSequenceKey(key);
       const session = this.session(client, number);
       if (!session) throw new Malformed("STORED_SEQUENCE");
+      // A true session spans at most two windows. More numbers could be chosen to collide in the Map, whose hash of
+      // numbers has no seed, and would load in quadratic time. The margin is the same as in `#loadClient`.
+      if (session.executed.size >= 4 * SESSION_WINDOW) throw new Malformed("STORED_SEQUENCES");
       session.executed.set(sequence, readExecuted(session, sequence, value));
       this.#records++;
     } else {

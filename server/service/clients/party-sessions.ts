@@ -4,7 +4,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { type SessionBounds, sessionBounds } from "../../../protocol/governance/party-bounds.ts";
-import { type Client, longestUnused } from "./client-records.ts";
+import { type Client, compareUse, type Session } from "./client-records.ts";
 import type { ClientStore } from "./client-store.ts";
 import { Ranking } from "./ranking.ts";
 
@@ -34,9 +34,13 @@ export function boundSessions(store: ClientStore, { parties, quotaOf, keysOf }: 
 }
 
 function shrink(store: ClientStore, clients: readonly Client[], bounds: SessionBounds, nowMs: number): void {
+  // Sorted once, because a search for each eviction would take quadratic time on a false checkpoint.
+  const queues = new Map<Client, Session[]>();
   reduce(clients, recordsOf, bounds.records, (client) => {
-    if (client.sessions.size > 1) store.evictSession(longestUnused(client, null));
-    else store.retire(client, nowMs, true);
+    if (client.sessions.size <= 1) return store.retire(client, nowMs, true);
+    const queue = queues.get(client) ?? [...client.sessions.values()].sort(compareUse).reverse();
+    queues.set(client, queue);
+    store.evictSession(queue.pop() as Session);
   });
   reduce(clients, bytesOf, bounds.replyBytes, (client) => store.dropReplies(client, client.cachedBytes - 1));
 }

@@ -20,6 +20,7 @@ import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/orde
 import { isCounted, isReserved, RESERVED_IDS, reservedId } from "../../../protocol/store/lease-ids.ts";
 import type { OrderedBatch, ServiceState } from "../contract.ts";
 import { deleteAll, newTree, sortedKeys } from "../sorted-tree.ts";
+import { numberName } from "../state.ts";
 import { LEASE_SPACE } from "./entries.ts";
 
 /** The end time of a lease that is being deleted (invariant 3). Every other end is higher. */
@@ -48,8 +49,8 @@ interface Owner {
   readonly client: Digest;
   /** The ids of its leases. */
   readonly ids: Set<string>;
-  /** The ids of its shared leases, by their end. */
-  shared?: Map<number, string>;
+  /** The ids of its shared leases, by their end. A false state could make numeric keys collide in the Map. */
+  shared?: Map<string, string>;
 }
 
 export interface Lease {
@@ -187,7 +188,7 @@ export class LeaseTable {
 
   /** The id of the client's shared lease with this end. */
   sharedBy(client: Digest, endMs: number): string | undefined {
-    return this.#owners.get(client)?.shared?.get(endMs);
+    return this.#owners.get(client)?.shared?.get(numberName(endMs));
   }
 
   countOf(client: Digest): number {
@@ -228,7 +229,7 @@ export class LeaseTable {
     if (lease.endMs === endMs) return;
     const { id, owner, seconds } = lease;
     const moved = { id, owner, seconds, endMs, name: this.#nameOf(endMs, id), isShared: false };
-    if (lease.isShared) owner.shared?.delete(lease.endMs);
+    if (lease.isShared) owner.shared?.delete(numberName(lease.endMs));
     this.#byEnd.delete(lease.name);
     this.#entries.delete(lease.name);
     this.#byId.set(id, moved);
@@ -263,7 +264,7 @@ export class LeaseTable {
 
   /** Deletes a lease's entry and updates its owner. The caller must remove the lease from `#byId` and `#byEnd`. */
   #forget({ id, owner, name, endMs, isShared }: Lease): void {
-    if (isShared) owner.shared?.delete(endMs);
+    if (isShared) owner.shared?.delete(numberName(endMs));
     this.#entries.delete(name);
     owner.ids.delete(id);
     this.#count(owner.client, -1);
@@ -286,7 +287,7 @@ export class LeaseTable {
     this.#byEnd.set(lease.name, lease);
     if (!lease.isShared) return;
     lease.owner.shared ??= new Map();
-    lease.owner.shared.set(lease.endMs, lease.id);
+    lease.owner.shared.set(numberName(lease.endMs), lease.id);
   }
 
   #nameOf(endMs: number, id: string): string {

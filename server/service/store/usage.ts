@@ -12,8 +12,9 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { LastEntry } from "../../../protocol/base/memo.ts";
+import { partyOf } from "../../../protocol/governance/names.ts";
 import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
-import { ownerNamed, partyNamed, type Succession } from "../../../protocol/governance/permissions.ts";
+import { ownerNamed, type Succession } from "../../../protocol/governance/permissions.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { NO_PARTIES, type PartyDirectory } from "../rights/party-contract.ts";
@@ -69,12 +70,13 @@ class Groups {
   readonly parties: ReadonlyMap<string | null, Sums>;
   /** By successor. */
   readonly inherited: ReadonlyMap<string | null, Sums>;
-  readonly #succession: Succession;
+  /** By removed party. Following a long chain of successors for each writer would multiply the cost of a load. */
+  readonly #heirs: ReadonlyMap<string, string | null>;
   readonly #byWriter: Sums[] = [];
 
   constructor(succession: Succession) {
     const { parties, successors } = succession;
-    this.#succession = succession;
+    this.#heirs = new Map([...successors.keys()].map((party) => [party, ownerNamed(succession, party)]));
     this.parties = new Map([...parties, null].map((party) => [party, new Sums()]));
     this.inherited = new Map((successors.size > 0 ? parties : []).map((party) => [party, new Sums()]));
   }
@@ -85,9 +87,10 @@ class Groups {
   }
 
   add(number: number, { id, own }: Writer, name: string | null): void {
-    const owner = ownerNamed(this.#succession, name);
-    const groups = owner === partyNamed(this.#succession.parties, name) ? this.parties : this.inherited;
-    const sums = id === JOINT_WRITER ? new Sums() : (groups.get(owner) as Sums);
+    const party = name === null ? null : partyOf(name);
+    const heir = party === null ? null : this.#heirs.get(party);
+    const group = this.parties.get(party) ?? (heir ? this.inherited.get(heir) : this.parties.get(null));
+    const sums = id === JOINT_WRITER ? new Sums() : (group as Sums);
     sums.add(own, 1);
     this.#byWriter[number] = sums;
   }

@@ -1,13 +1,22 @@
 /**
  * Large, well-formed states that no history has produced. A recovering replica loads a donor's checkpoint, and executes
- * on it, before the others can refute it. The forger knows no format but the summary's: it multiplies true entries.
+ * on it, before the others can refute it. Most forgeries multiply true entries, and know no format but the summary's.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
+import { assertNever } from "../../../protocol/base/errors.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
+import { SESSIONS_MAX } from "../../../protocol/base/limits.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
-import { isStoreEntry, numberName, SERVICE_SPACE } from "../../../server/service/state.ts";
+import {
+  CLIENT_SPACE,
+  isStoreEntry,
+  NAME_SPACE,
+  numberName,
+  SEQUENCE_SPACE,
+  SERVICE_SPACE,
+} from "../../../server/service/state.ts";
 import { CountedEntries } from "../../../server/service/store/counted-entries.ts";
-import { readSummary, SUMMARY_SPACE, writeSummary } from "../../../server/service/store/entries.ts";
+import { LEASE_SPACE, readSummary, SUMMARY_SPACE, writeSummary } from "../../../server/service/store/entries.ts";
 import { MemoryDisk } from "../subject/memory-disk.ts";
 import { administratorOf, idOf } from "./cast.ts";
 import { type Choices, often } from "./choices.ts";
@@ -17,6 +26,7 @@ type Entry = readonly [name: string, value: Uint8Array];
 /** The entries of the n-th copy, from 1 on. */
 type Copier = (n: number) => readonly Entry[];
 
+const CRAFTED = ["colliding sequences", "colliding lease ends", "crowded clients"] as const;
 const NUMBER_BYTES = 8;
 const spaceOf = ([name]: Entry): string => name.charAt(0);
 const spacesOf = (entries: readonly Entry[]): string[] => [...new Set(entries.map(spaceOf))].sort();
@@ -63,6 +73,44 @@ function seriesCopier(choices: Choices, entries: readonly Entry[]): Copier {
   return (n) => [[counted(name, end, n * step), bytesOf(counted(latin1(value), valueEnd, n))]];
 }
 
+/** A number whose hash in V8 ends in 15 zero bits, so that all of them share a few buckets of a Map. */
+function collidingNumber(n: number): number {
+  const unshift = (value: number, bits: number): number =>
+    bits < 32 ? unshift(value ^ (value >>> bits), 2 * bits) : value;
+  // Undoes the steps of V8's ComputeUnseededHash. The factors are the inverses of 2057, 5 and 32767.
+  const unmixed = unshift(Math.imul(unshift(Math.imul(unshift(n << 15, 16), 0xc8de0639), 4), 0xcccccccd), 12);
+  return Math.imul(unmixed + 1, 0xbfff7fff) >>> 0;
+}
+
+/** Shapes that multiplying one entry does not reach. They follow docs/internals/formats.md. */
+function craftedCopier(kind: (typeof CRAFTED)[number], { disk }: Scene): Copier {
+  const entry = (name: string, value: string): Entry => [name, bytesOf(value)];
+  const one = numberName(1);
+  const idAt = (n: number): string => numberName(n).padStart(32, "x");
+  const client = (id: string): Entry => entry(CLIENT_SPACE + id, one + numberName(disk.applied.timestampMs));
+  const session = (id: string, n: number): Entry => entry(CLIENT_SPACE + id + numberName(n), one + numberName(n));
+  switch (kind) {
+    case "colliding sequences": {
+      const executed = "\x01".padEnd(77, "\0");
+      const sequence = (n: number): Entry =>
+        entry(SEQUENCE_SPACE + idAt(0) + one + numberName(collidingNumber(n)), executed);
+      return (n) => (n === 1 ? [client(idAt(0)), session(idAt(0), 1)] : [sequence(n)]);
+    }
+    case "colliding lease ends":
+      return (n) => [
+        entry(LEASE_SPACE + numberName(collidingNumber(n)) + numberName(2 ** 40 + n), `${idAt(0)}${one}\x01`),
+      ];
+    case "crowded clients":
+      return (n) => [
+        client(idAt(n)),
+        entry(NAME_SPACE + idAt(n), "alice/crowded"),
+        ...Array.from({ length: 2 * SESSIONS_MAX }, (_, at) => session(idAt(n), at + 1)),
+      ];
+    default:
+      return assertNever(kind);
+  }
+}
+
 /** Repeats the end of one value, in case it is a list. */
 function stretched(choices: Choices, entries: readonly Entry[], bytes: number): Entry {
   const [name, value] = pickEntry(choices, entries);
@@ -89,13 +137,16 @@ export function forgeState(choices: Choices, scene: Scene, bytes: number): { nam
   originals.sort(([a], [b]) => (a < b ? -1 : 1));
   const entries = new Map(scene.disk.entries);
   const disk = new MemoryDisk(entries, scene.disk.applied);
-  const way = choices.pick("way", [...often(4, "clients"), ...often(4, "series"), "long value"]);
+  const way = choices.pick("way", [...often(4, "clients"), ...often(4, "series"), "long value", ...CRAFTED] as const);
   if (way === "long value") {
     const entry = stretched(choices, originals, Math.min(bytes, 2 ** 21));
     entries.set(...entry);
     return { name: `${way} ${spaceOf(entry)}`, disk };
   }
-  const copy = way === "clients" ? clientCopier(choices, originals, scene) : seriesCopier(choices, originals);
+  let copy: Copier;
+  if (way === "clients") copy = clientCopier(choices, originals, scene);
+  else if (way === "series") copy = seriesCopier(choices, originals);
+  else copy = craftedCopier(way, scene);
   const added: string[] = [];
   for (let n = 1, left = bytes; left > 0; n++, left--) {
     for (const [name, value] of copy(n)) {

@@ -9,6 +9,7 @@ import {
   SESSIONS_MAX,
 } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { numberName, SEQUENCE_SPACE } from "../../../server/service/state.ts";
 import {
   ALICE,
   Bench,
@@ -45,6 +46,20 @@ function testWithRestart(name: string, run: (bench: Bench, maybeRestart: () => v
     run(bench, () => bench.restart());
   });
 }
+
+test("the fullest possible session loads, and a stored one with more than twice as many sequences is refused", () => {
+  const bench = new Bench();
+  for (let sequence = 1; sequence <= 3 * SESSION_WINDOW; sequence++) bench.one(resolve({ sequence }));
+  bench.restart();
+  const stored = [...bench.store].filter(([name]) => name.startsWith(SEQUENCE_SPACE));
+  expect(stored).toHaveLength(2 * SESSION_WINDOW);
+  const [name, value] = stored[0] ?? expect.unreachable();
+  const forge = (sequence: number): unknown => bench.store.set(name.slice(0, -8) + numberName(sequence), value);
+  for (let sequence = 1; sequence <= 4 * SESSION_WINDOW; sequence++) forge(sequence);
+  bench.restart();
+  forge(4 * SESSION_WINDOW + 1);
+  expect(() => bench.restart()).toThrow("invalid entry");
+});
 
 describe("a client request with an already used sequence number", () => {
   testWithRestart("gets the cached reply if it is identical", (bench, maybeRestart) => {
