@@ -128,7 +128,7 @@ export class Attempt {
       rootsOf: (member) => offers.rootsOf(member),
       contradictsItself: (member) => port.blame(member, "ROOTS_CONTRADICT", true),
     });
-    this.trial = new Trial({ view, crypto, port, witnesses: this.#witnesses });
+    this.trial = new Trial({ view, crypto, port, donors, witnesses: this.#witnesses });
   }
 
   /** The last instance of the staged state, including the batches being executed. */
@@ -365,7 +365,7 @@ export class Attempt {
     // A batch that does not continue the state is not tried; `begin` has already counted it as a mismatch.
     if (batch) {
       this.#enter("busy");
-      this.#options.emit({ type: "try", batch });
+      this.#options.emit({ type: "try", batch, witness: from });
     }
     return true;
   }

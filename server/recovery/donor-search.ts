@@ -251,8 +251,17 @@ export class DonorSearch {
     if (!this.#suspects.includes(donor) || this.isCommon(donor, header)) return false;
     const { view, self } = this.#options;
     const isBetter = (id: ReplicaId): boolean => id !== self && !this.#suspects.includes(id) && !this.#tried.has(id);
-    const waitUs = YOUNGER_WAIT_US + this.credibleBytes / IMAGE_BYTES_PER_US;
-    return this.#searchedUs < waitUs && view.members.some(({ id }) => isBetter(id));
+    return this.#shunsSuspects && view.members.some(({ id }) => isBetter(id));
+  }
+
+  get #shunsSuspects(): boolean {
+    return this.#searchedUs < YOUNGER_WAIT_US + this.credibleBytes / IMAGE_BYTES_PER_US;
+  }
+
+  /** Those of the members whose batch may be tried now, in order. Suspects wait and rank as they do as donors. */
+  forTrial(members: readonly ReplicaId[]): ReplicaId[] {
+    const rankOf = (id: ReplicaId): number => this.#suspects.indexOf(id);
+    return members.filter((id) => rankOf(id) < 0 || !this.#shunsSuspects).sort((a, b) => rankOf(a) - rankOf(b));
   }
 
   isCommon(donor: ReplicaId, header: ImageHeader): boolean {

@@ -1,6 +1,6 @@
 /**
- * The phases of a state transfer and of each attempt in it, with their legal transitions (protocol section 6). A phase
- * changes only by a local decision or a report of the staged state, so no peer can cause an illegal transition.
+ * The phases of a state transfer and of each attempt in it, with their legal transitions (protocol section 6). A
+ * peer's message can trigger a transition only after the current phase was checked, so it cannot fail the assertion.
  */
 import { assert } from "../../protocol/base/errors.ts";
 

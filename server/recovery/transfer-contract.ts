@@ -36,7 +36,7 @@ export type TransferInput =
       readonly instance: number;
       readonly optional: boolean;
       readonly held: ReadonlyMap<Digest, number>;
-      /** Donors whose checkpoints may have ended an earlier process, oldest first. */
+      /** Members whose checkpoints or trial batches may have ended an earlier process, oldest first. */
       readonly suspects?: readonly ReplicaId[];
     }
   | { readonly type: "tick"; readonly nowUs: number }
@@ -101,8 +101,8 @@ export type StagingEffect =
   | { readonly type: "complete"; readonly place: Position; readonly donor: ReplicaId }
   /** Execute these batches in order. Answered by `replayed` or `unusable`. */
   | { readonly type: "replay"; readonly batches: readonly ProvenBatch[] }
-  /** Execute one batch on the staged state, compute the root, and undo the batch. Answered by `tried`. */
-  | { readonly type: "try"; readonly batch: ProvenBatch }
+  /** Execute the witness's batch on the staged state, compute the root, and undo the batch. Answered by `tried`. */
+  | { readonly type: "try"; readonly batch: ProvenBatch; readonly witness: ReplicaId }
   /** Compute the root of the staged state, whose last instance is `instance`. Answered by `root`. */
   | { readonly type: "computeRoot"; readonly instance: number }
   /** The donor was dropped. Keep the staged chunks unless a state was made from them. Answered by `discarded`. */

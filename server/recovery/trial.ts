@@ -19,6 +19,7 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { AnswerTimeout } from "./answer-timeout.ts";
+import type { DonorSearch } from "./donor-search.ts";
 import { HISTORY_ANSWER } from "./log-requests.ts";
 import { type ProvenBatch, segmentOf, timestampMsOf } from "./segments.ts";
 import type { TransferPort } from "./transfer-contract.ts";
@@ -35,6 +36,7 @@ export interface TrialOptions {
   readonly crypto: Crypto;
   readonly port: TransferPort;
   readonly witnesses: Witnesses;
+  readonly donors: Pick<DonorSearch, "forTrial">;
 }
 
 export class Trial {
@@ -66,7 +68,8 @@ export class Trial {
    */
   advance({ executed, end, progressUs }: { executed: number; end: number; progressUs: number }): number | null {
     if (executed < this.#tryAfter) return this.#tryAfter;
-    const members = this.#options.witnesses.at(end + 1);
+    const { donors, witnesses } = this.#options;
+    const members = donors.forTrial(witnesses.at(end + 1));
     if (members.length === 0) return null;
     // A trial costs a load and a root computation, so the proof of the batch first gets some time to arrive.
     if (this.#tryAfter === end) this.#ask(members, end + 1);

@@ -42,6 +42,7 @@ export class Staging {
   #staged: StagedState | null = null;
   #state: StateStore | null = null;
   #foreign: ForeignState | null = null;
+  #donor: ReplicaId = -1;
   #tail: ProvenBatch[] = [];
   #triedInstance = 0;
   #abandoned = false;
@@ -93,10 +94,11 @@ export class Staging {
   /** Loads nothing yet: a checkpoint that is confirmed at its own instance may need no batch. */
   async complete({ instance, digest, timestampMs }: Position, donor: ReplicaId): Promise<StagingReport | null> {
     if (this.#abandoned) return null;
-    const { cluster, views, storage } = this.#options;
+    const { cluster, views } = this.#options;
     this.#state = await this.#open.complete({ instance, digest, timestampMs });
     // The donor is recorded before its entries are loaded. If they abort the process, the next one tries it last.
-    await writeSuspects(storage.state, [...this.suspects.filter((id) => id !== donor), donor]);
+    this.#donor = donor;
+    await this.#suspect([donor]);
     this.#foreign = new ForeignState(this.#state, {
       ...this.#options,
       cluster: { ...cluster, view: views.chain.genesis },
@@ -144,11 +146,23 @@ export class Staging {
     });
   }
 
-  tryOut(batch: ProvenBatch): Promise<StagingReport | null> {
+  tryOut(batch: ProvenBatch, witness: ReplicaId): Promise<StagingReport | null> {
     const { instance } = batch;
     this.#triedInstance = instance;
     const view = this.#options.views.chain.at(instance);
-    return this.#step(async (foreign) => ({ type: "tried", instance, ...(await foreign.tryBatch(batch, view)) }));
+    return this.#step(async (foreign) => {
+      // The batch can abort the process too. The donor stays last, or it could push a correct witness behind itself.
+      await this.#suspect([witness, this.#donor]);
+      const result = await foreign.tryBatch(batch, view);
+      await this.#suspect([this.#donor]);
+      return { type: "tried", instance, ...result };
+    });
+  }
+
+  /** Records these members after the suspects of earlier processes. */
+  #suspect(members: readonly ReplicaId[]): Promise<void> {
+    const earlier = this.suspects.filter((id) => !members.includes(id));
+    return writeSuspects(this.#options.storage.state, [...earlier, ...members]);
   }
 
   async #step(work: (foreign: ForeignState) => Promise<StagingReport>): Promise<StagingReport | null> {
@@ -196,7 +210,7 @@ export class Staging {
     if (this.#state) {
       await this.close();
       // This process has survived the donor's entries, so the suspicion that `complete` recorded is withdrawn.
-      await writeSuspects(this.#options.storage.state, this.suspects);
+      await this.#suspect([]);
       // A heap that this donor has filled counts as full until the next collection.
       this.#options.garbage?.collect();
       await this.open();

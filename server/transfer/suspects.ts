@@ -1,7 +1,8 @@
 /**
- * The donors whose unconfirmed entries were in memory when a process ended, oldest first. No `catch` covers an
- * exhausted heap or a hang, so this note keeps the next process from choosing the same donor first. It accuses nobody:
- * the process may have ended for any reason. It is stored with the current state, and so ends with the transfer.
+ * The members whose unconfirmed entries or trial batch were in memory when a process ended, oldest first. No `catch`
+ * covers an exhausted heap or a hang, so this note keeps the next process from choosing the same member first. It
+ * accuses nobody: the process may have ended for any reason. It is stored with the current state, and so ends with the
+ * transfer.
  */
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";

@@ -273,7 +273,7 @@ export class Transfer {
       case "replay":
         return staging.replay(effect.batches);
       case "try":
-        return staging.tryOut(effect.batch);
+        return staging.tryOut(effect.batch, effect.witness);
       case "computeRoot":
         return staging.root(effect.instance);
       case "discard":

@@ -124,6 +124,34 @@ describe("state transfer from stalled peers, one of them an instance ahead", () 
     expect(run.of("try").length).toBeLessThanOrEqual(1);
   });
 
+  describe("after a trial may have ended the previous process", () => {
+    const older: Setup = { height: AT, checkpoints: [AT], neverTakes: true };
+    const newer: Setup = { height: AT + 1, checkpoints: [AT + 1], neverTakes: true };
+    const down: Setup = { down: true };
+
+    it("does not try the suspect's batch while a correct member is still computing its root", () => {
+      const slow: Setup = { height: AT, checkpoints: [], roots: [], neverTakes: true };
+      const { run, peers } = cluster(1, [older, newer, slow], { length: AT + 1, suspects: [1] });
+      run.until(8);
+      Object.assign(peers[2] ?? {}, { roots: [AT] });
+      expect(run.until(30).right).toBe(true);
+      expect(run.of("try")).toEqual([]);
+    });
+
+    it("tries the suspect's batch in the end if nothing else confirms the state", () => {
+      const { run } = cluster(1, [older, newer, down], { length: AT + 1, suspects: [1, 0] });
+      expect(run.until(200).right).toBe(true);
+      expect(run.of("try").map(({ witness }) => witness)).toEqual([1]);
+    });
+
+    it("tries the batch of the oldest suspect first", () => {
+      const setups = [older, { ...older, roots: [] }, newer, newer, down, down];
+      const { run } = cluster(2, setups, { length: AT + 1, suspects: [3, 2] });
+      expect(run.until(60).right).toBe(true);
+      expect(run.of("try").map(({ witness }) => witness)).toEqual([3]);
+    });
+  });
+
   it("asks another peer for the newer batch if the first one is silent", () => {
     const newer: Setup = { height: AT + 1, checkpoints: [AT + 1], neverTakes: true };
     const silent = lying("HISTORY", () => null);

@@ -26,6 +26,7 @@ export interface RunOptions {
   readonly logBufferBytesMax?: number;
   /** Donors whose state is at a level that is not known here. */
   readonly beyond?: ReadonlySet<number>;
+  readonly suspects?: readonly number[];
   /** No peer sends a STATUS. */
   readonly withoutStatus?: boolean;
 }
@@ -55,8 +56,8 @@ export class Run {
       crypto,
       ...bound,
     });
-    const { optional = false, position = 0 } = options;
-    this.input({ type: "started", optional, nowUs: 0, instance: position, held: this.#held() });
+    const { optional = false, position = 0, suspects = [] } = options;
+    this.input({ type: "started", optional, nowUs: 0, instance: position, held: this.#held(), suspects });
   }
 
   /** Runs until the state is accepted, or for `seconds`. `each` is called at every tick. */

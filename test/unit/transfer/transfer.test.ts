@@ -1,16 +1,18 @@
 // Tier: slow-unit
 /** The shell of a state transfer: real execution over a staged state, fake peers that serve real images (section 6). */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Cluster } from "../../../protocol/membership/cluster.ts";
 import { decodeBatch } from "../../../protocol/ordering/batch.ts";
 import { decodeChunk } from "../../../protocol/ordering/image.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
+import { ForeignState } from "../../../server/foreign/foreign-state.ts";
 import { Views } from "../../../server/membership/views.ts";
 import type { Clock } from "../../../server/ports/clock.ts";
 import type { DriverLogger } from "../../../server/ports/logger.ts";
 import { settledFrom } from "../../../server/replica/settled.ts";
 import { Executor } from "../../../server/service/executor.ts";
+import { readSuspects } from "../../../server/transfer/suspects.ts";
 import { Transfer, type Transferred } from "../../../server/transfer/transfer.ts";
 import { CLUSTER, crypto, type Entries, GENESIS, History, imageOf, viewOfSize } from "../recovery/history.ts";
 import { Peer, type PeerOptions } from "../recovery/peer.ts";
@@ -241,6 +243,21 @@ describe("state transfer to an empty disk", () => {
     expectRight(run.storage, 119);
     expect(run.storage.completed && settledFrom(run.storage.completed)).toBe(120);
     expect(run.faults).toEqual([]);
+  });
+
+  it("records the witness of a trial as a suspect for as long as its batch is executed", async () => {
+    const older = { height: 119, checkpoints: [90], roots: [], neverTakes: true };
+    const run = setUp([older, { height: 120, checkpoints: [120], neverTakes: true }, { down: true }]);
+    const recorded: number[][] = [];
+    const { tryBatch } = ForeignState.prototype;
+    const spy = vi.spyOn(ForeignState.prototype, "tryBatch").mockImplementation(function (this: ForeignState, ...args) {
+      recorded.push(readSuspects(run.storage.state));
+      return tryBatch.apply(this, args);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await outcome(run);
+    expect(recorded).toEqual([[1, 0]]);
+    expect(readSuspects(run.storage.state)).toEqual([0]);
   });
 
   it("marks the state as confirmed at once if verifying it needed no tentative execution of a batch", async () => {
