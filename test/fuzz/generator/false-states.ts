@@ -97,9 +97,11 @@ function craftedCopier(kind: (typeof CRAFTED)[number], { disk }: Scene): Copier 
       return (n) => (n === 1 ? [client(idAt(0)), session(idAt(0), 1)] : [sequence(n)]);
     }
     case "colliding lease ends":
-      return (n) => [
-        entry(LEASE_SPACE + numberName(collidingNumber(n)) + numberName(2 ** 40 + n), `${idAt(0)}${one}\x01`),
-      ];
+      return (n) => {
+        // Enough to show collisions. True leases cost several times as much as keys, so more would only measure that.
+        if (n > 2 ** 15) return [];
+        return [entry(LEASE_SPACE + numberName(collidingNumber(n)) + numberName(2 ** 40 + n), `${idAt(0)}${one}\x01`)];
+      };
     case "crowded clients":
       return (n) => [
         client(idAt(n)),
