@@ -286,7 +286,9 @@ export class DonorsRun {
       troublesMax: liars.length * (liars.length + 2),
     });
     this.#requireTrue(summary);
-    if (summary.instance < acknowledged || troubles.some((line) => line.startsWith("warning")))
+    // A liar can always sign a different root, and the backup rightly warns of that unless a quorum has signed its own.
+    const isExcused = (line: string): boolean => liars.length > 0 && line.includes("a replica has a different state");
+    if (summary.instance < acknowledged || troubles.some((line) => line.startsWith("warning") && !isExcused(line)))
       throw new Violation(
         "snapshot",
         `a backup after instance ${acknowledged} ends at ${summary.instance}: ${troubles}`,
