@@ -21,6 +21,7 @@ import type { DonorChoice } from "./donor-choice.ts";
 import type { DonorSearch } from "./donor-search.ts";
 import type { LogFetch } from "./log-fetch.ts";
 import type { Offers } from "./offers.ts";
+import { LOG_SILENCE_TIMES, LOG_TRICKLE_PERIODS } from "./patience.ts";
 import { ATTEMPT_TRANSITIONS, type AttemptPhase, assertTransition } from "./phases.ts";
 import type { ProvenLog } from "./proven-log.ts";
 import { timestampMsOf } from "./segments.ts";
@@ -28,16 +29,6 @@ import type { StagingReport, TransferEffect, TransferPort } from "./transfer-con
 import { Trial } from "./trial.ts";
 import { Witnesses } from "./witnesses.ts";
 
-/**
- * Another donor is tried after this multiple of `#silenceUs` without log, or after this many periods in which the log
- * trickles in.
- */
-const LOG_SILENCE_TIMES = 2;
-const LOG_TRICKLE_PERIODS = 12;
-/**
- * Another donor may make the fetched data useless, so these limits are at least this fraction of the time that it took.
- */
-const INVESTED_SHARE = 1 / 4;
 /** The timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
 const STARVED_US = 1_000_000;
@@ -111,7 +102,7 @@ export class Attempt {
       others: () => donors.closestTo(header),
       secondariesMax: Math.max(1, view.weakQuorum - 1),
       held,
-      periodUs: donors.periodUs,
+      periodUs: donors.patience.periodUs(0),
       credibleBytes: () => donors.credibleBytes,
       silenceUs: (member) => this.#silenceUs(member),
       lied: (member, code) => {
@@ -179,11 +170,11 @@ export class Attempt {
   }
 
   get #periodUs(): number {
-    return Math.max(this.#options.donors.periodUs, INVESTED_SHARE * this.#investedUs);
+    return this.#options.donors.patience.periodUs(this.#investedUs);
   }
 
   #silenceUs(member: ReplicaId): number {
-    return Math.max(this.#options.donors.silenceUs(member), INVESTED_SHARE * this.#investedUs);
+    return this.#options.donors.patience.silenceUs(member, this.#investedUs);
   }
 
   /**

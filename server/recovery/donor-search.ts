@@ -6,10 +6,10 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { SILENCE_US } from "./answer-timeout.ts";
 import type { OfferedCheckpoint } from "./chunk-source.ts";
 import { chooseDonor, closestCheckpoint, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
+import { Patience } from "./patience.ts";
 import { Rendezvous } from "./rendezvous.ts";
 
 /** How long to wait for the OFFERs of all members before choosing among those received. */
@@ -44,6 +44,7 @@ export interface DonorSearchOptions {
 }
 
 export class DonorSearch {
+  readonly patience = new Patience();
   readonly #options: DonorSearchOptions;
   #startedUs = 0;
   #position = 0;
@@ -53,8 +54,6 @@ export class DonorSearch {
   #sinceUs = 0;
   /** Set while the members are asked for new checkpoints. */
   #rendezvous: Rendezvous | null = null;
-  #periodUs = SILENCE_US;
-  readonly #silenceUs = new Map<ReplicaId, number>();
   readonly #liars = new Set<ReplicaId>();
   readonly #tried = new Set<ReplicaId>();
   /** Roots of checkpoints that a member failed to deliver. They are skipped until its next offer. */
@@ -180,29 +179,16 @@ export class DonorSearch {
     return this.#choose(donor) !== null;
   }
 
-  /**
-   * The time that a donor has before its speed is judged. It doubles with each slow donor, so that a transfer finishes
-   * on any link.
-   */
-  get periodUs(): number {
-    return this.#periodUs;
-  }
-
-  /** How long this member may be silent. It doubles each time that the member is dropped. */
-  silenceUs(member: ReplicaId): number {
-    return this.#silenceUs.get(member) ?? SILENCE_US;
-  }
-
   /** Ensures that the next donor is a different one, even if all have been tried. */
   wasSlow(donor: ReplicaId): void {
-    this.#periodUs *= 2;
+    this.patience.wasSlow();
     if (!this.other(donor)) this.#tried.clear();
   }
 
   /** Moves the donor behind all untried ones. */
   dropped(donor: ReplicaId): void {
     this.#tried.add(donor);
-    this.#silenceUs.set(donor, 2 * this.silenceUs(donor));
+    this.patience.dropped(donor);
     this.#sinceUs = this.#options.nowUs();
   }
 

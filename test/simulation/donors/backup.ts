@@ -15,7 +15,7 @@ import { type Behaviour, simulatedPorts } from "./member-ports.ts";
 const FOLLOW_US = 100_000;
 const SAVE_US_MAX = 3_600_000_000;
 
-export interface SimulatedSave extends Behaviour, Pick<SaveOptions, "path" | "orderBatch"> {
+export interface SimulatedSave extends Behaviour, Pick<SaveOptions, "path" | "orderBatch" | "waitMs" | "askStatus"> {
   /** The save fails after more troubles, each of which may have cost a download. */
   readonly troublesMax: number;
   /** The views that `kv` knows at the start; by default all. */
@@ -90,6 +90,8 @@ async function save(world: World, options: SimulatedSave, waits: Set<unknown>): 
     orderBatch: () => awaited(options.orderBatch()),
     onTrouble,
     fresh: true,
+    waitMs: options.waitMs,
+    ...(options.askStatus && { askStatus: options.askStatus }),
     follow: () => awaited(world.scheduler.sleep(FOLLOW_US)).then(() => (options.staysBehind ? chain : world.chain)),
     onPhase() {},
   });

@@ -12,6 +12,7 @@ import { FRAME_BYTES_MAX, SEAL_BYTES_MAX, SEALED_BODY_BYTES_MAX } from "../../..
 import { clientIdOf, type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import { authorizationText } from "../../../../protocol/gateway/admin-request.ts";
+import { encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
 import { CLOSE_CODES, encodeSealed } from "../../../../protocol/gateway/client-frames.ts";
 import { sealRequest } from "../../../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../../../protocol/ordering/view.ts";
@@ -21,6 +22,7 @@ import { type GatewayOptions, openGateway } from "../../../../server/network/gat
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
 import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { freeBasePort } from "../../../support/ports.ts";
+import { FakeClock } from "../../../unit/client/fake-replicas.ts";
 
 const cluster = latin1(new Uint8Array(32).fill(9)) as Digest;
 const [replica, client, administrator, stranger] = [0, 1, 2, 3].map(() => newIdentity(crypto)) as [
@@ -237,6 +239,34 @@ describe("the client for encrypted admin requests", () => {
     const answers = await Promise.all([requests.ask(member, never), requests.ask(member, STATUS)]);
     expect(answers).toMatchObject([{ cause: "timeout" }, { status: 200 }]);
     expect(await requests.ask(member, STATUS)).toMatchObject({ status: 200 });
+    expect(faults).toEqual([]);
+  });
+
+  test("has no timeout for an answer with a flow, but reports its bytes, pings, and can cancel it", async () => {
+    const { member, faults } = await started();
+    const clock = Object.assign(new FakeClock(), { wallMs: () => Date.now() });
+    const sent: Uint8Array[] = [];
+    let arrivingBytes = 0;
+    const open: typeof wsTransport.open = (to, events) => {
+      const channel = wsTransport.open(to, events);
+      const send = channel.send.bind(channel);
+      channel.send = (frame) => sent.push(frame) && send(frame);
+      return Object.defineProperty(channel, "arrivingBytes", { get: () => arrivingBytes });
+    };
+    const requests = new MemberRequests({ crypto, transport: { open }, clock, cluster, identity: client });
+    onTestFinished(() => requests.close());
+    const [abort, reported] = [new AbortController(), [] as number[]];
+    const flow = { signal: abort.signal, onBytes: (bytes: number) => reported.push(bytes) };
+    expect(await requests.ask(member, { ...STATUS, flow })).toMatchObject({ status: 200 });
+
+    const never = requests.ask(member, { ...LIMITS, path: "/governance/never", timeoutMs: 1_000, flow });
+    for (arrivingBytes of [100, 100, 250]) await clock.advance(5_000);
+    expect(reported).toEqual([100, 150]);
+    expect(sent.filter((frame) => sameBytes(frame, encodeSignal("PING")))).toHaveLength(3);
+    // This answer comes after those to the pings.
+    expect(await requests.ask(member, { ...STATUS, flow })).toMatchObject({ status: 200 });
+    abort.abort();
+    expect(await never).toMatchObject({ problem: "request was cancelled" });
     expect(faults).toEqual([]);
   });
 

@@ -1,0 +1,166 @@
+// Tier: simulation
+/** A backup is complete or says so, and finishes wherever a recovery would (snapshot-format.md, "Saving"). */
+import { describe, expect, it } from "vitest";
+import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import { folderPerTest } from "../../unit/cli/streams.ts";
+import { Administrator, addressAt } from "../administration.ts";
+import { type SimulatedSave, simulateSave } from "../donors/backup.ts";
+import { BackupsRun, type Conditions } from "../donors/backups-run.ts";
+import { Line } from "../donors/line.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+
+const folder = folderPerTest();
+const LARGE = { count: 8, bytes: 400_000 };
+const CALM: Conditions = {
+  n: 4,
+  lie: null,
+  lags: false,
+  change: null,
+  when: "before",
+  line: null,
+  checkpointSeconds: 0,
+  backups: 1,
+  writes: false,
+};
+
+it.each<Partial<Conditions>>([
+  { lie: "an old state", lags: true, change: "replace" },
+  { lie: "an old state", lags: true, change: "replace", when: "unknown" },
+  { change: "move", when: "during", line: 62_500 },
+  { lie: "a later view", writes: true },
+  { lie: "a used-up limit", checkpointSeconds: 60, writes: true },
+  { lie: "trickling", line: 8_000, backups: 2 },
+  { lie: "silence", n: 7, line: 16_000 },
+])("the search finds nothing with %j", async (conditions) => {
+  for (const seed of [1, 2])
+    expect((await new BackupsRun(seed, { ...CALM, ...conditions }).judge()).failure).toBeNull();
+});
+
+async function written({ count = 3, bytes = 1 } = {}) {
+  const world = new FaultFreeWorld({});
+  const kv = await world.play(600, async () => {
+    const kv = await world.connect("writer", 0);
+    for (let key = 0; key < count; key++) await kv.put(`${key}`, "v".repeat(bytes));
+    return kv;
+  });
+  const orderBatch = () => kv.delete("none", { timeoutMs: 5_000 }).catch(() => false);
+  const save = (options: Partial<SimulatedSave>) =>
+    simulateSave(world, { path: folder.in("file"), orderBatch, troublesMax: 4, ...options });
+  return { world, kv, save };
+}
+
+describe("views", () => {
+  it("a backup follows a view that it did not know, and has the writes in it", async () => {
+    const { world, kv, save } = await written();
+    const { chain } = world;
+    await world.play(600, async () => {
+      new Administrator(world).order({ type: "setAddress", id: 2, address: addressAt("elsewhere") });
+      await world.scheduler.sleep(5 * SECOND_US);
+      await kv.put("later", "v");
+    });
+    const { summary, troubles } = await save({ chain });
+    expect([summary.view.id, summary.entries, troubles]).toEqual([1, 4, []]);
+  });
+
+  it("a member that claims a later view causes no warning, although a correct one answers late", async () => {
+    const { save } = await written();
+    const { troubles } = await save({
+      rewrite: (member, message) => (member === 1 && message.type === "OFFER" ? { ...message, view: 1 } : message),
+      delayUs: (member, { type }) => (member === 0 && type === "OFFER" ? 9 * SECOND_US : 20_000),
+    });
+    expect(troubles).toEqual([]);
+  });
+});
+
+describe("a download", () => {
+  it("keeps its chunks when the donor fails", async () => {
+    const { save } = await written({ ...LARGE, count: 40 });
+    const sent: number[] = [];
+    let [donor, hasFailed] = [-1, false];
+    const { summary, troubles } = await save({
+      rewrite(member, message) {
+        if (message.type === "MANIFEST" && donor < 0) donor = member;
+        if (message.type !== "CHUNK") return message;
+        if (member !== donor || sent.length < 20 || hasFailed) return sent.push(message.index) ? message : null;
+        hasFailed = true;
+        return null;
+      },
+    });
+    expect(summary.entries).toBe(40);
+    expect(troubles).toEqual([expect.stringContaining("as the donor")]);
+    // Only the chunks that were in transit are sent again.
+    expect(sent.filter((index) => index < 8)).toHaveLength(8);
+  });
+
+  it("leaves a silent donor within seconds", async () => {
+    const { world, save } = await written();
+    let donor = -1;
+    let sinceUs = 0;
+    const { troubles } = await save({
+      delayUs(member, { type }) {
+        if (type === "MANIFEST" && donor < 0) [donor, sinceUs] = [member, world.nowUs];
+        return member === donor && type !== "OFFER" ? Number.POSITIVE_INFINITY : 20_000;
+      },
+    });
+    expect(troubles).toEqual([expect.stringContaining("as the donor")]);
+    expect(world.nowUs - sinceUs).toBeLessThan(10 * SECOND_US);
+  });
+
+  it("keeps the donor's checkpoint although a newer one replaces it, and each chunk takes minutes", async () => {
+    const { world, kv, save } = await written(LARGE);
+    void world.scheduler.sleep(20 * SECOND_US).then(async () => {
+      await kv.put("0", "newer");
+      await world.scheduler.sleep(SECOND_US);
+      for (const { replica } of world.machines) replica?.archive.requestRoot(world.decided);
+    });
+    const line = new Line(world.scheduler, 4_000);
+    const { summary, troubles } = await save({ line });
+    expect(troubles.filter((each) => !each.startsWith("still "))).toEqual([]);
+    expect(line.crossedBytes).toBeLessThan(1.5 * summary.bytes);
+  });
+});
+
+describe("the wait for checkpoints", () => {
+  const withoutCheckpoints = (message: Message): Message =>
+    message.type === "OFFER" ? { ...message, checkpoints: [], roots: [] } : message;
+
+  async function failure(options: Partial<SimulatedSave>): Promise<{ seconds: number; message: string }> {
+    const { world, save } = await written();
+    const sinceUs = world.nowUs;
+    const error = await save({ rewrite: (_, message) => withoutCheckpoints(message), ...options }).catch(
+      (error) => error,
+    );
+    expect(error).toMatchObject({ code: "QUORUM_UNAVAILABLE" });
+    return { seconds: 10 * Math.floor((world.nowUs - sinceUs) / SECOND_US / 10), message: error.message };
+  }
+
+  it("ends at an explicit timeout", async () => {
+    expect((await failure({ waitMs: 30_000 })).seconds).toBe(30);
+  });
+
+  it("ends after two minutes without a quorum", async () => {
+    const rewrite = (member: number, message: Message) => (member < 2 ? withoutCheckpoints(message) : null);
+    expect((await failure({ rewrite })).seconds).toBe(120);
+  });
+
+  it("is not extended by a member that offers a huge state", async () => {
+    const header = {
+      instance: 1,
+      digest: "0".repeat(32),
+      timestampMs: 0,
+      chunks: 1,
+      bytes: 1e12,
+      manifest: "0".repeat(32),
+    };
+    const rewrite = (member: number, message: Message) =>
+      member === 1 && message.type === "OFFER" ? { ...message, checkpoints: [header] } : withoutCheckpoints(message);
+    expect((await failure({ rewrite })).seconds).toBe(600);
+  });
+
+  it("ends at once if the disks are full", async () => {
+    const status = { executed: 5, checkpoints: { newest: null }, alarms: [{ code: "DISK_FULL" }] };
+    const askStatus = async () => [0, 1, 2, 3].map((replica) => ({ replica, status }) as unknown as StatusAnswer);
+    expect(await failure({ askStatus })).toEqual({ seconds: 0, message: expect.stringMatching(/full, .*kv export/) });
+  });
+});
