@@ -112,7 +112,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/simulation/tests/backup.test.ts",
     search: "donors",
     file: "apps/backup/save.ts",
-    find: "this.#failures.addDispute({ donor, witness });",
+    find: "this.#search.failures.addDispute({ donor, witness });",
     replace: ";",
   },
   {

@@ -213,8 +213,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "6: a member's limit on silence doubles each time that it is dropped",
     foundBy: "test/unit/recovery/slow-links.test.ts",
-    file: "server/recovery/donor-search.ts",
-    find: "2 * this.silenceUs(donor)",
+    file: "server/recovery/patience.ts",
+    find: "2 * this.silenceUs(donor, 0)",
     replace: "SILENCE_US",
   },
   {

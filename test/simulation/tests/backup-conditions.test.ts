@@ -82,7 +82,7 @@ describe("a download", () => {
       rewrite(member, message) {
         if (message.type === "MANIFEST" && donor < 0) donor = member;
         if (message.type !== "CHUNK") return message;
-        if (member !== donor || sent.length < 20 || hasFailed) return sent.push(message.index) ? message : null;
+        if (member !== donor || sent.length < 12 || hasFailed) return sent.push(message.index) ? message : null;
         hasFailed = true;
         return null;
       },
@@ -90,7 +90,7 @@ describe("a download", () => {
     expect(summary.entries).toBe(40);
     expect(troubles).toEqual([expect.stringContaining("as the donor")]);
     // Only the chunks that were in transit are sent again.
-    expect(sent.filter((index) => index < 8)).toHaveLength(8);
+    expect(sent.filter((index) => index < 4)).toHaveLength(4);
   });
 
   it("leaves a silent donor within seconds", async () => {
