@@ -75,7 +75,7 @@ describe("views", () => {
 
 describe("a download", () => {
   it("keeps its chunks when the donor fails", async () => {
-    const { save } = await written({ ...LARGE, count: 40 });
+    const { save } = await written({ ...LARGE, count: 80 });
     const sent: number[] = [];
     let [donor, hasFailed] = [-1, false];
     const { summary, troubles } = await save({
@@ -87,7 +87,7 @@ describe("a download", () => {
         return null;
       },
     });
-    expect(summary.entries).toBe(40);
+    expect(summary.entries).toBe(80);
     expect(troubles).toEqual([expect.stringContaining("as the donor")]);
     // Only the chunks that were in transit are sent again.
     expect(sent.filter((index) => index < 4)).toHaveLength(4);
