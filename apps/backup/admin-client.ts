@@ -10,6 +10,7 @@ import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
 import type { Range } from "../../server/recovery/segments.ts";
 import { type SaveClock, waitFor } from "./waiting.ts";
 
@@ -24,7 +25,7 @@ export type Fetched<T> =
 
 export interface AdminClientOptions extends Asker {
   /** Addresses that replace those in the view. */
-  readonly members?: () => readonly MemberAddress[];
+  readonly members?: () => readonly Member[];
   /** The timeout for each request without a `Flow`. */
   readonly timeoutMs: number;
   /** The simulator replaces these. */
@@ -78,7 +79,11 @@ export class AdminClient {
   ): Promise<Fetched<MessageOf<T>>> {
     const { members, timeoutMs, ask = askMember, clock = systemClock() } = this.#options;
     const busyUntilMs = clock.monotonicMs() + BUSY_MS_MAX;
-    const address = members?.().find(({ id }) => id === member.id) ?? member;
+    const moved = members?.().find(({ id }) => id === member.id);
+    // Only the address may change, because a newer view can have other keys for this id.
+    const address = moved
+      ? { ...member, host: moved.host, clientPort: moved.clientPort, adminPort: moved.adminPort }
+      : member;
     for (;;) {
       const options = { asker: this.#options, secret: true, timeoutMs, bytesMax: FRAME_BYTES_MAX, flow };
       const answer = await ask(address, path, options);

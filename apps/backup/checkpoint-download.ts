@@ -10,6 +10,7 @@ import { type Member, memberOf } from "../../protocol/ordering/view.ts";
 import { CheckpointFetch } from "../../server/recovery/checkpoint-fetch.ts";
 import type { ImageRequest, OfferedCheckpoint } from "../../server/recovery/chunk-source.ts";
 import { closestCheckpoint } from "../../server/recovery/donor-choice.ts";
+import { TRICKLE_PERIODS } from "../../server/recovery/patience.ts";
 import { reasonOf } from "../../server/recovery/reasons.ts";
 import type { VerifiedChunk } from "../../server/recovery/transfer-contract.ts";
 import { ANSWERS_AT_ONCE } from "../../server/snapshot/access.ts";
@@ -23,6 +24,8 @@ import { sizesOffered } from "./plan.ts";
  */
 const RENEWAL = { share: 0.5, usMin: 1_000_000, usMax: 15_000_000 };
 
+const MIB = 1024 * 1024;
+
 type ImageMessage = MessageOf<"MANIFEST"> | MessageOf<"CHUNK">;
 
 export class CheckpointDownload {
@@ -32,8 +35,9 @@ export class CheckpointDownload {
   readonly #unwritten: VerifiedChunk[] = [];
   readonly #startedUs: number;
   #renewedUs: number;
-  /** How many bytes all sources have sent, and when that last changed. */
-  #progress: { readonly bytes: number; readonly atUs: number };
+  #judgedUs: number;
+  /** The time in which fewer than W members have offered a checkpoint. */
+  #scarceUs = 0;
   #hasBegunFile = false;
   /** The time up to the last new chunk. Silence does not add to it, or a silent member would extend its own limit. */
   investedUs = 0;
@@ -44,12 +48,13 @@ export class CheckpointDownload {
     const view = chain.newest;
     this.#startedUs = this.#nowUs;
     this.#renewedUs = this.#startedUs;
-    this.#progress = { bytes: 0, atUs: this.#startedUs };
+    this.#judgedUs = this.#startedUs;
     this.#requests = new OpenRequests<ImageRequest, ImageMessage>({
       view,
       clock,
       ask: (member, request, flow) =>
         request.type === "FETCH_CHUNK" ? client.chunk(member, request, flow) : client.manifest(member, request, flow),
+      nameOf: (request) => `${request.root} ${request.type === "FETCH_CHUNK" ? request.index : "manifest"}`,
       onProgress: (from, progress) => this.#fetch.onProgress(from, progress),
     });
     this.#fetch = new CheckpointFetch({
@@ -99,18 +104,18 @@ export class CheckpointDownload {
   }
 
   #judgeDonor(): PlanFailed | null {
-    const { plan, patience } = this.#download;
+    const { chain, plan, poll, patience } = this.#download;
     const { donor, header } = plan;
     const fetch = this.#fetch;
-    const bytes = fetch.receivedBytes + fetch.partialBytes;
-    if (bytes !== this.#progress.bytes) this.#progress = { bytes, atUs: this.#nowUs };
     const sent = (): string => `${formatBytes(fetch.bytes)} of ${formatBytes(header.bytes)}`;
     if (fetch.outpaced)
       return new PlanFailed(`it has sent only ${sent()}, and another replica is far faster`, "slow", [donor]);
-    // On a full line, one connection can starve. Another plan would discard the chunks that are arriving on the others.
-    const silentUs = this.#nowUs - this.#progress.atUs;
-    if (!fetch.stalled || silentUs < patience.silenceUs(donor, this.investedUs)) return null;
-    return new PlanFailed(`it has stopped sending after ${sent()}`, "unavailable", [donor]);
+    if (fetch.stalled) return new PlanFailed(`it has stopped sending after ${sent()}`, "unavailable", [donor]);
+    // Members with full disks offer roots, but no checkpoints. No correct member may then be left for a comparison.
+    if (sizesOffered(poll.offers).length < chain.newest.weakQuorum) this.#scarceUs += this.#nowUs - this.#judgedUs;
+    this.#judgedUs = this.#nowUs;
+    const allowedUs = TRICKLE_PERIODS * patience.periodUs(0) * (1 + fetch.receivedBytes / MIB);
+    return this.#scarceUs < allowedUs ? null : new PlanFailed(`it has sent only ${sent()}`, "slow", [donor]);
   }
 
   get #credibleBytes(): number {

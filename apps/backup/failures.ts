@@ -55,6 +55,11 @@ export class Failures {
     if (opponents.size >= this.#view.weakQuorum) this.exclude(member);
   }
 
+  /** True if a member has failed to deliver. */
+  get hasBackoffs(): boolean {
+    return this.#backoffs.size > 0;
+  }
+
   isExcluded(member: ReplicaId): boolean {
     return this.#excluded.has(member);
   }

@@ -8,7 +8,7 @@ import type { Position } from "../../protocol/base/position.ts";
 import { decodeMessage, encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { LogRequests } from "../../server/recovery/log-requests.ts";
-import { LOG_SILENCE_TIMES, LOG_TRICKLE_PERIODS } from "../../server/recovery/patience.ts";
+import { LOG_SILENCE_TIMES, TRICKLE_PERIODS } from "../../server/recovery/patience.ts";
 import { reasonOf } from "../../server/recovery/reasons.ts";
 import type { Range } from "../../server/recovery/segments.ts";
 import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
@@ -24,7 +24,7 @@ export class LogDownload {
   readonly #investedUs: number;
   readonly #sources: LogRequests;
   readonly #requests: OpenRequests<Range, History>;
-  /** The members that have answered without proven log. */
+  /** The members that have answered without a proof of the next batch. */
   readonly #failed = new Set<ReplicaId>();
   #trouble = "no replica has it";
   #last: Pick<Position, "instance" | "digest">;
@@ -45,6 +45,7 @@ export class LogDownload {
       view: chain.newest,
       clock,
       ask: (member, range, flow) => client.history(member, range, flow),
+      nameOf: ({ from }) => `${from}`,
       onProgress: (from, progress) => this.#sources.onProgress(from, progress),
     });
     this.#sources = new LogRequests({
@@ -52,8 +53,7 @@ export class LogDownload {
       linkBytesPerSMin: 0,
       nowUs: () => this.#nowUs,
       send: (to, message) => {
-        this.#requests.cancel((member) => member === to);
-        if (message.type === "FETCH_HISTORY") this.#requests.send(to, message);
+        if (message.type === "FETCH_HISTORY") this.#requests.sendOnly(to, message);
       },
     });
   }
@@ -112,7 +112,7 @@ export class LogDownload {
     const willing = holders.filter((member) => !this.#sources.avoids(member));
     if (willing.length < chain.newest.weakQuorum) this.#scarceUs += this.#nowUs - this.#judgedUs;
     this.#judgedUs = this.#nowUs;
-    if (this.#scarceUs < LOG_TRICKLE_PERIODS * patience.periodUs(this.#investedUs)) return;
+    if (this.#scarceUs < TRICKLE_PERIODS * patience.periodUs(this.#investedUs)) return;
     const who = `${holders.length > 1 ? "replicas" : "replica"} ${holders.join(", ")}`;
     throw new PlanFailed(`the log after its checkpoint arrives too slowly from ${who}`, "slow", holders);
   }
@@ -136,6 +136,7 @@ export class LogDownload {
     if (isRejection(decodeMessage(record))) return this.#fail(source, "provided no proof for it");
     await draft.writer.add("history", record);
     this.#last = last;
+    this.#failed.clear();
     this.#progressUs = this.#nowUs;
     const share = (last.instance - plan.header.instance) / (plan.end - plan.header.instance);
     onPhase({ phase: "log", share, bytes: draft.writer.bytes, donor: source });

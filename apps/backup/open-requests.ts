@@ -15,6 +15,8 @@ export interface OpenRequestsOptions<Request, Message> {
   readonly view: View;
   readonly clock: SaveClock;
   readonly ask: (member: Member, request: Request, flow: Flow) => Promise<Fetched<Message>>;
+  /** Requests with the same name need only one answer. */
+  readonly nameOf: (request: Request) => string;
   readonly onProgress: (from: ReplicaId, progress: Progress) => void;
 }
 
@@ -45,7 +47,7 @@ export class OpenRequests<Request, Message> {
   send(to: ReplicaId, request: Request): void {
     const source = this.#sources.get(to) ?? { open: new Set(), reportedBytes: 0 };
     this.#sources.set(to, source);
-    const name = JSON.stringify(request);
+    const name = this.#options.nameOf(request);
     if ([...source.open].some((other) => other.name === name)) return;
     const open: OpenRequest = { name, abort: new AbortController(), bytes: 0 };
     source.open.add(open);
@@ -63,6 +65,14 @@ export class OpenRequests<Request, Message> {
         this.#failure = { error };
       })
       .finally(() => this.#wake?.());
+  }
+
+  /** Like `send`, but cancels the member's other requests. An equal one stays, because its answer may only be late. */
+  sendOnly(to: ReplicaId, request: Request): void {
+    const name = this.#options.nameOf(request);
+    const hasOthers = [...(this.#sources.get(to)?.open ?? [])].some((open) => open.name !== name);
+    if (hasOthers) this.cancel((member) => member === to);
+    this.send(to, request);
   }
 
   /** The fetch expects one answer after the other. If they arrive side by side, it is told of the furthest. */

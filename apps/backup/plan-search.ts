@@ -98,7 +98,7 @@ export class PlanSearch {
         // A quorum may be missing only because its members have moved on.
         return (fresh && !this.isComplete(plan.end) && (await this.#follow())) || { plan };
       }
-      const obstacle = plan ? null : status.obstacle(chain.newest, isTimeUp);
+      const obstacle = !plan && (isTimeUp || this.#hasHeardAll) ? status.obstacle(chain.newest, isTimeUp) : null;
       if (isTimeUp || obstacle || this.#isRefused(nowMs - sinceMs))
         return (await this.#follow()) ?? { plan: this.#chooseLastResort(obstacle) };
       const newer = !plan && inquiries.isDue(nowMs - sinceMs) ? await this.#inquire() : null;
@@ -114,6 +114,11 @@ export class PlanSearch {
     const { offers } = this.poll;
     const isSplit = this.#options.status.showsSplit(view) || offersSplit(view, offers);
     return offers.length >= view.quorum && this.#canOrder && !isSplit;
+  }
+
+  /** False while a member may still supply a plan, because its offer is late, or it will be tried again. */
+  get #hasHeardAll(): boolean {
+    return this.poll.offers.length + this.poll.problems.length === this.chain.newest.n && !this.failures.hasBackoffs;
   }
 
   async #inquire(): Promise<Found | null> {
@@ -210,9 +215,12 @@ export class PlanSearch {
     const { weakQuorum, n } = this.#options.chain.newest;
     const { offers, problems } = this.poll;
     if (offers.length < weakQuorum && this.#isDenied) return denied();
+    const lack = this.failures.hasBackoffs
+      ? "the downloads from them have failed"
+      : `no checkpoint is confirmed by ${weakQuorum} of them yet`;
     const why =
       offers.length >= weakQuorum
-        ? `${offers.length} replicas responded, but no checkpoint is confirmed by ${weakQuorum} of them yet; try again, with a longer --timeout; if the others are lost, use kv snapshot salvage`
+        ? `${offers.length} replicas responded, but ${lack}; try again, with a longer --timeout; if the others are lost, use kv snapshot salvage`
         : `${offers.length} of ${n} replicas offer a snapshot, but ${weakQuorum} are needed`;
     const said = problems.length === 0 ? "" : ` (${problems.map(({ text }) => text).join("; ")})`;
     return new QuorateError("QUORUM_UNAVAILABLE", `${why}${said}`);

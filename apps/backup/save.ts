@@ -10,6 +10,7 @@ import { systemClock } from "../../client/base/clock.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { SILENCE_US } from "../../server/recovery/answer-timeout.ts";
 import { Patience } from "../../server/recovery/patience.ts";
 import { Heap } from "../../server/replica/heap.ts";
 import {
@@ -29,6 +30,8 @@ import { StatusWatch } from "./status-watch.ts";
 import { WaitLimit } from "./wait-limit.ts";
 import { Repeat, type SaveClock } from "./waiting.ts";
 
+/** Twice a replica's, because a request may first need a connection, and waits behind those of other clients. */
+const FIRST_SILENCE_US = 2 * SILENCE_US;
 const LAG_REPORTS = { firstMs: 60_000, pauseMsMax: Number.POSITIVE_INFINITY };
 const INCOMPLETE =
   "warning: no quorum of replicas has confirmed that this snapshot is up to date, so acknowledged writes may be missing from it";
@@ -62,7 +65,7 @@ export function saveSnapshot(options: SaveOptions): Promise<SnapshotSummary> {
 class Save {
   readonly #options: Parts;
   readonly #draft: Draft;
-  readonly #patience = new Patience();
+  readonly #patience = new Patience(FIRST_SILENCE_US);
   /** The search in the newest known view. */
   #search: PlanSearch;
   /** How many donors have sent a state that may be true, but that this process cannot verify; by error code. */

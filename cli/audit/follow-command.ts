@@ -134,6 +134,6 @@ function followedCluster(
     order: () => source.order(),
     offer: (member, rootsFrom) => client.offer(member, rootsFrom),
     history: (member, range) => logClient.history(member, range),
-    saveSnapshot: (path) => source.save({ path, fresh: true, onPhase: () => {}, onTrouble: warn }),
+    saveSnapshot: (path) => source.save({ path, fresh: true, waitMs, onPhase: () => {}, onTrouble: warn }),
   };
 }

@@ -72,6 +72,7 @@ function saveCommand(io: Io): Command {
           cluster.save({
             path: file,
             fresh: options.stale !== true,
+            waitMs: globals.timeout,
             onPhase: (phase) => line.draw(() => phaseText(phase)),
             onTrouble(text) {
               line.erase();

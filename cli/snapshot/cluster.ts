@@ -81,15 +81,14 @@ export class SnapshotCluster {
     return new AdminClient({ ...this.#asker, timeoutMs, members: () => this.known.members });
   }
 
-  save(options: Pick<SaveOptions, "path" | "fresh" | "onPhase" | "onTrouble">): Promise<SnapshotSummary> {
-    const { globals, choice } = this.#options;
+  save(options: Pick<SaveOptions, "path" | "fresh" | "waitMs" | "onPhase" | "onTrouble">): Promise<SnapshotSummary> {
+    const { choice } = this.#options;
     return saveSnapshot({
       ...options,
       crypto,
       clusterFile: choice.file,
       chain: this.known.chain,
       client: this.client(),
-      waitMs: globals.timeout,
       orderBatch: () => this.order(),
       follow: () => this.follow(),
       askStatus: () => this.#askStatus(),

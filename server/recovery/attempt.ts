@@ -21,7 +21,7 @@ import type { DonorChoice } from "./donor-choice.ts";
 import type { DonorSearch } from "./donor-search.ts";
 import type { LogFetch } from "./log-fetch.ts";
 import type { Offers } from "./offers.ts";
-import { LOG_SILENCE_TIMES, LOG_TRICKLE_PERIODS } from "./patience.ts";
+import { LOG_SILENCE_TIMES, TRICKLE_PERIODS } from "./patience.ts";
 import { ATTEMPT_TRANSITIONS, type AttemptPhase, assertTransition } from "./phases.ts";
 import type { ProvenLog } from "./proven-log.ts";
 import { timestampMsOf } from "./segments.ts";
@@ -228,7 +228,7 @@ export class Attempt {
   }
 
   get #logIsOverdue(): boolean {
-    return this.#logWaitUs - this.#logExcusedUs >= LOG_TRICKLE_PERIODS * this.#periodUs;
+    return this.#logWaitUs - this.#logExcusedUs >= TRICKLE_PERIODS * this.#periodUs;
   }
 
   /** A fault code if the proven log contradicts the checkpoint below it. */

@@ -11,13 +11,18 @@ import { SILENCE_US } from "./answer-timeout.ts";
 const INVESTED_SHARE = 1 / 4;
 /** Another donor is tried after this multiple of `silenceUs` without log. */
 export const LOG_SILENCE_TIMES = 2;
-/** Another donor is tried after this many periods in which the log trickles in. */
-export const LOG_TRICKLE_PERIODS = 12;
+/** Another donor is tried after this many periods in which data trickles in that only faulty members may have. */
+export const TRICKLE_PERIODS = 12;
 
 /** `investedUs` is the time that the present donor's chunks have taken. */
 export class Patience {
   #periodUs = SILENCE_US;
+  readonly #firstSilenceUs: number;
   readonly #silenceUs = new Map<ReplicaId, number>();
+
+  constructor(firstSilenceUs: number = SILENCE_US) {
+    this.#firstSilenceUs = firstSilenceUs;
+  }
 
   /** The time that a donor has before its speed is judged. */
   periodUs(investedUs: number): number {
@@ -25,7 +30,7 @@ export class Patience {
   }
 
   silenceUs(member: ReplicaId, investedUs: number): number {
-    return Math.max(this.#silenceUs.get(member) ?? SILENCE_US, INVESTED_SHARE * investedUs);
+    return Math.max(this.#silenceUs.get(member) ?? this.#firstSilenceUs, INVESTED_SHARE * investedUs);
   }
 
   wasSlow(): void {

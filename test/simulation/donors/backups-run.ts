@@ -39,6 +39,8 @@ export interface Conditions {
   readonly checkpointSeconds: number;
   readonly backups: number;
   readonly writes: boolean;
+  /** Whether the first requests for chunks get lost on the connection to the first donor. */
+  readonly hangs: boolean;
 }
 
 function drawConditions(random: Random): Conditions {
@@ -52,16 +54,18 @@ function drawConditions(random: Random): Conditions {
     checkpointSeconds: random.chance(0.2) ? random.pick([20, 60]) : 0,
     backups: random.pick([1, 1, 1, 2, 3]),
     writes: random.chance(0.4),
+    hangs: random.chance(0.2),
   };
 }
 
-function describe({ lie, lags, change, when, line, checkpointSeconds, backups }: Conditions): string[] {
+function describe({ lie, lags, change, when, line, checkpointSeconds, backups, hangs }: Conditions): string[] {
   const all = [
     lie && `liars with ${lie}`,
     lags && "members that lag",
     change && `a change of members (${change}, ${when})`,
     line !== null && "a slow line",
     checkpointSeconds > 0 && "slow checkpoints",
+    hangs && "a connection that hangs",
     backups > 1 && "each other",
   ];
   return all.flatMap((each) => (each ? `backups beside ${each}` : []));
@@ -85,6 +89,7 @@ export class BackupsRun {
   /** Each write adds a key. */
   #acknowledged = 0;
   #hasChanged = false;
+  #firstDonor: { readonly member: number; readonly untilUs: number } | null = null;
 
   constructor(seed: number, fixed: Partial<Conditions> = {}, listener?: (line: string) => void) {
     this.#random = seeded(seed ^ 0x5a5a_5a5a);
@@ -215,6 +220,9 @@ export class BackupsRun {
   #delayUs(member: number, { type }: Message, usualUs: number): number {
     const { lie, when } = this.#conditions;
     if (when === "during" && type !== "OFFER" && this.#random.chance(0.5)) this.#change();
+    if (type === "MANIFEST") this.#firstDonor ??= { member, untilUs: this.#world.nowUs + LAG_US };
+    const hangs = this.#conditions.hangs && type === "CHUNK" && member === this.#firstDonor?.member;
+    if (hangs && this.#world.nowUs < (this.#firstDonor?.untilUs ?? 0)) return Number.POSITIVE_INFINITY;
     if (!this.#liars.includes(member)) return usualUs;
     if (type === "OFFER") return 1_000;
     if (lie === "silence") return Number.POSITIVE_INFINITY;

@@ -15,6 +15,8 @@ export interface Behaviour {
   readonly rewrite?: (member: number, message: Message) => Message | null;
   /** The answer's bytes arrive evenly over this time. If it is infinite, none does. */
   readonly delayUs?: (member: number, message: Message) => number;
+  /** Until then, no byte of the answer arrives. */
+  readonly latencyUs?: (member: number, message: Message) => number;
   /** If given, it delivers each answer after the delay. */
   readonly line?: Line | undefined;
   /**
@@ -72,6 +74,7 @@ export function simulatedPorts(world: World, behaviour: Behaviour): typeof askMe
         const message = told && rewrite(id, told);
         if (!message) return end(told ? failure("not running") : NOT_OFFERED);
         const bytes = encodeMessage(message);
+        if (behaviour.latencyUs) await scheduler.sleep(behaviour.latencyUs(id, message));
         const totalUs = delayUs(id, message);
         if (!Number.isFinite(totalUs)) return;
         for (let leftUs = totalUs; leftUs > 0 && !isOver; leftUs -= PIECE_US) {

@@ -12,6 +12,7 @@ import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const folder = folderPerTest();
 const LARGE = { count: 8, bytes: 400_000 };
+const TRICKLE_US = 300_000 * SECOND_US;
 const CALM: Conditions = {
   n: 4,
   lie: null,
@@ -22,6 +23,7 @@ const CALM: Conditions = {
   checkpointSeconds: 0,
   backups: 1,
   writes: false,
+  hangs: false,
 };
 
 it.each<Partial<Conditions>>([
@@ -104,7 +106,46 @@ describe("a download", () => {
       },
     });
     expect(troubles).toEqual([expect.stringContaining("as the donor")]);
-    expect(world.nowUs - sinceUs).toBeLessThan(10 * SECOND_US);
+    expect(world.nowUs - sinceUs).toBeLessThan(15 * SECOND_US);
+  });
+
+  it("leaves a silent donor although a faulty member trickles its chunks, and the others have failed once", async () => {
+    const { world, save } = await written(LARGE);
+    const [sinceUs, failed] = [world.nowUs, new Set<number>()];
+    const { summary } = await save({
+      rewrite: (member, message) =>
+        message.type === "CHUNK" && member > 1 && !failed.has(member) && failed.add(member) ? null : message,
+      delayUs(member, { type }) {
+        if (type !== "CHUNK" || member > 1) return 20_000;
+        if (member === 1) return TRICKLE_US;
+        return world.nowUs < sinceUs + 30 * SECOND_US ? Number.POSITIVE_INFINITY : 20_000;
+      },
+    });
+    expect(summary.entries).toBe(LARGE.count);
+  });
+
+  it("ends although the only member with a checkpoint trickles", async () => {
+    const { save } = await written(LARGE);
+    const saving = save({
+      waitMs: 10_000,
+      rewrite: (member, message) =>
+        member > 0 && message.type === "OFFER" ? { ...message, checkpoints: [] } : message,
+      delayUs: (_, { type }) => (type === "CHUNK" ? TRICKLE_US : 20_000),
+    });
+    await expect(saving).rejects.toThrow("the downloads from them have failed");
+  });
+
+  it("waits for chunks and log that begin to arrive after 9 s", async () => {
+    const { world, kv, save } = await written();
+    void (async () => {
+      for (let left = 200; left > 0; left--) await kv.put("steady", "v").then(() => world.scheduler.sleep(50_000));
+    })();
+    const { summary, troubles } = await save({
+      staggered: true,
+      latencyUs: (_, { type }) => (type === "CHUNK" || type === "HISTORY" ? 9 * SECOND_US : 0),
+    });
+    expect(summary.checkpoint).toBeLessThan(summary.instance);
+    expect(troubles).toEqual([]);
   });
 
   it("keeps the donor's checkpoint although a newer one replaces it, and each chunk takes minutes", async () => {
@@ -156,6 +197,21 @@ describe("the wait for checkpoints", () => {
     const rewrite = (member: number, message: Message) =>
       member === 1 && message.type === "OFFER" ? { ...message, checkpoints: [header] } : withoutCheckpoints(message);
     expect((await failure({ rewrite })).seconds).toBe(600);
+  });
+
+  it("goes on while the offer of the only member with space is late", async () => {
+    const { world, save } = await written();
+    for (const { replica } of world.machines) replica?.archive.requestRoot(world.decided);
+    await world.run({ untilUs: world.nowUs + 20 * SECOND_US });
+    const full = { executed: 0, checkpoints: { newest: null }, alarms: [{ code: "DISK_FULL" }] };
+    const { summary } = await save({
+      askStatus: async () =>
+        [full, full, full, { executed: 0 }].map((status, replica) => ({ replica, status }) as unknown as StatusAnswer),
+      rewrite: (member, message) =>
+        member < 3 && message.type === "OFFER" ? { ...message, checkpoints: [] } : message,
+      delayUs: (member) => (member === 3 ? 800_000 : 20_000),
+    });
+    expect(summary.entries).toBe(3);
   });
 
   it("ends at once if the disks are full", async () => {
