@@ -24,6 +24,11 @@ import { sizesOffered } from "./plan.ts";
  */
 const RENEWAL = { share: 0.5, usMin: 1_000_000, usMax: 15_000_000 };
 
+/**
+ * On a full line, one connection can starve, and giving up on it discards the chunks in transit. So while bytes keep
+ * arriving, a member may be silent this many times as long. That is also the most that a faulty member can cause.
+ */
+const FULL_LINE = { silenceTimes: 4, gapUsMax: 5_000_000 };
 const MIB = 1024 * 1024;
 
 type ImageMessage = MessageOf<"MANIFEST"> | MessageOf<"CHUNK">;
@@ -36,6 +41,8 @@ export class CheckpointDownload {
   readonly #startedUs: number;
   #renewedUs: number;
   #judgedUs: number;
+  /** When bytes of any member last arrived. */
+  #heardUs = Number.NEGATIVE_INFINITY;
   /** The time in which fewer than W members have offered a checkpoint. */
   #scarceUs = 0;
   #hasBegunFile = false;
@@ -55,7 +62,10 @@ export class CheckpointDownload {
       ask: (member, request, flow) =>
         request.type === "FETCH_CHUNK" ? client.chunk(member, request, flow) : client.manifest(member, request, flow),
       nameOf: (request) => `${request.root} ${request.type === "FETCH_CHUNK" ? request.index : "manifest"}`,
-      onProgress: (from, progress) => this.#fetch.onProgress(from, progress),
+      onProgress: (from, progress) => {
+        this.#heardUs = this.#nowUs;
+        this.#fetch.onProgress(from, progress);
+      },
     });
     this.#fetch = new CheckpointFetch({
       crypto,
@@ -68,7 +78,10 @@ export class CheckpointDownload {
       held: draft.held,
       periodUs: patience.periodUs(0),
       credibleBytes: () => this.#credibleBytes,
-      silenceUs: (member) => patience.silenceUs(member, this.investedUs),
+      silenceUs: (member) => {
+        const isLineFull = this.#nowUs - this.#heardUs < FULL_LINE.gapUsMax;
+        return (isLineFull ? FULL_LINE.silenceTimes : 1) * patience.silenceUs(member, this.investedUs);
+      },
       lied: (member, code) => {
         failures.exclude(member);
         onTrouble(`replica ${member}: ${reasonOf(code)}`);
@@ -110,9 +123,10 @@ export class CheckpointDownload {
     const sent = (): string => `${formatBytes(fetch.bytes)} of ${formatBytes(header.bytes)}`;
     if (fetch.outpaced)
       return new PlanFailed(`it has sent only ${sent()}, and another replica is far faster`, "slow", [donor]);
-    if (fetch.stalled) return new PlanFailed(`it has stopped sending after ${sent()}`, "unavailable", [donor]);
-    // Members with full disks offer roots, but no checkpoints. No correct member may then be left for a comparison.
-    if (sizesOffered(poll.offers).length < chain.newest.weakQuorum) this.#scarceUs += this.#nowUs - this.#judgedUs;
+    if (fetch.stalled) return new PlanFailed(`it has stopped sending after ${sent()}`, "silent", [donor]);
+    // If members are out of reach or have full disks, no correct one may be left for a comparison.
+    if (sizesOffered(poll.currentOffers).length < chain.newest.weakQuorum)
+      this.#scarceUs += this.#nowUs - this.#judgedUs;
     this.#judgedUs = this.#nowUs;
     const allowedUs = TRICKLE_PERIODS * patience.periodUs(0) * (1 + fetch.receivedBytes / MIB);
     return this.#scarceUs < allowedUs ? null : new PlanFailed(`it has sent only ${sent()}`, "slow", [donor]);

@@ -10,7 +10,7 @@ const FIRST_BACKOFF_MS = 2_000;
 
 /** Ends one plan, and names the members that supplied the failed input. */
 export class PlanFailed extends Error {
-  readonly kind: "lied" | "unavailable" | "slow";
+  readonly kind: "lied" | "unavailable" | "slow" | "silent";
   readonly members: readonly ReplicaId[];
 
   constructor(message: string, kind: PlanFailed["kind"], members: readonly ReplicaId[]) {
@@ -25,6 +25,7 @@ export class Failures {
   /** Backoffs count only the time without a plan, so its limit also ends the retries. */
   readonly #wait: Pick<WaitLimit, "waitedMs">;
   readonly #excluded = new Set<ReplicaId>();
+  readonly #demotions = new Map<ReplicaId, number>();
   readonly #disputes = new Map<ReplicaId, Set<ReplicaId>>();
   readonly #backoffs = new Map<ReplicaId, { readonly times: number; readonly untilMs: number }>();
 
@@ -35,6 +36,11 @@ export class Failures {
 
   exclude(member: ReplicaId): void {
     this.#excluded.add(member);
+  }
+
+  /** Lets the other members go first. */
+  demote(member: ReplicaId): void {
+    this.#demotions.set(member, (this.#demotions.get(member) ?? 0) + 1);
   }
 
   backOff(member: ReplicaId): void {
@@ -74,6 +80,10 @@ export class Failures {
   }
 
   countOf(member: ReplicaId): number {
-    return (this.#backoffs.get(member)?.times ?? 0) + (this.#disputes.get(member)?.size ?? 0);
+    return (
+      (this.#demotions.get(member) ?? 0) +
+      (this.#backoffs.get(member)?.times ?? 0) +
+      (this.#disputes.get(member)?.size ?? 0)
+    );
   }
 }

@@ -43,6 +43,8 @@ export class OfferPoll {
   readonly #options: PollOptions;
   readonly #answers = new Map<ReplicaId, CheckedOffer | Problem>();
   readonly #pending = new Map<ReplicaId, Promise<void>>();
+  /** The members whose last request has failed. */
+  readonly #unreachable = new Set<ReplicaId>();
 
   constructor(options: PollOptions) {
     this.#options = { ...options, crypto: cacheSignatures(options.crypto) };
@@ -51,6 +53,11 @@ export class OfferPoll {
   /** Each member's last answer, if that was an offer. */
   get offers(): CheckedOffer[] {
     return this.#inOrder.filter((answer) => "replica" in answer);
+  }
+
+  /** Without the old offers that `renew` has kept. */
+  get currentOffers(): CheckedOffer[] {
+    return this.offers.filter(({ replica }) => !this.#unreachable.has(replica));
   }
 
   get problems(): Problem[] {
@@ -90,6 +97,8 @@ export class OfferPoll {
     const { id } = member;
     const told = await client.offer(member, rootsFrom);
     this.#pending.delete(id);
+    if (told.value) this.#unreachable.delete(id);
+    else this.#unreachable.add(id);
     if (told.value) this.#answers.set(id, checkedOffer(crypto, chain, id, told.value));
     else if (!keepsOffer) this.#answers.set(id, { text: `replica ${id}: ${told.problem}`, status: told.status });
   }

@@ -20,21 +20,10 @@ export interface OpenRequestsOptions<Request, Message> {
   readonly onProgress: (from: ReplicaId, progress: Progress) => void;
 }
 
-interface OpenRequest {
-  readonly name: string;
-  readonly abort: AbortController;
-  bytes: number;
-}
-
-interface Source {
-  readonly open: Set<OpenRequest>;
-  /** The bytes that were reported since the member's last answer. */
-  reportedBytes: number;
-}
-
 export class OpenRequests<Request, Message> {
   readonly #options: OpenRequestsOptions<Request, Message>;
-  readonly #sources = new Map<ReplicaId, Source>();
+  /** By member and name. */
+  readonly #open = new Map<ReplicaId, Map<string, AbortController>>();
   readonly #answers: Answer<Request, Message>[] = [];
   #failure: { readonly error: unknown } | null = null;
   #wake: (() => void) | null = null;
@@ -45,22 +34,25 @@ export class OpenRequests<Request, Message> {
 
   /** The fetch repeats requests, because links between replicas may lose them. Here an equal one is enough. */
   send(to: ReplicaId, request: Request): void {
-    const source = this.#sources.get(to) ?? { open: new Set(), reportedBytes: 0 };
-    this.#sources.set(to, source);
-    const name = this.#options.nameOf(request);
-    if ([...source.open].some((other) => other.name === name)) return;
-    const open: OpenRequest = { name, abort: new AbortController(), bytes: 0 };
-    source.open.add(open);
-    const flow: Flow = { signal: open.abort.signal, onBytes: (bytes) => this.#onBytes(to, open, bytes) };
+    const { view, ask, nameOf, onProgress } = this.#options;
+    const open = this.#open.get(to) ?? new Map<string, AbortController>();
+    this.#open.set(to, open);
+    const name = nameOf(request);
+    if (open.has(name)) return;
+    const abort = new AbortController();
+    open.set(name, abort);
+    const { signal } = abort;
+    const onBytes = (bytes: number): void => {
+      if (!signal.aborted) onProgress(to, { type: null, bytes });
+    };
     const take = (answer: Fetched<Message>): void => {
-      if (!source.open.delete(open)) return;
-      source.reportedBytes = 0;
+      if (signal.aborted) return;
+      open.delete(name);
       this.#answers.push({ ...answer, from: to, request });
       // The same request may still be open at the member's other port.
-      open.abort.abort();
+      abort.abort();
     };
-    this.#options
-      .ask(memberOf(this.#options.view, to) as Member, request, flow)
+    ask(memberOf(view, to) as Member, request, { signal, onBytes })
       .then(take, (error: unknown) => {
         this.#failure = { error };
       })
@@ -69,19 +61,8 @@ export class OpenRequests<Request, Message> {
 
   /** Like `send`, but cancels the member's other requests. An equal one stays, because its answer may only be late. */
   sendOnly(to: ReplicaId, request: Request): void {
-    const name = this.#options.nameOf(request);
-    const hasOthers = [...(this.#sources.get(to)?.open ?? [])].some((open) => open.name !== name);
-    if (hasOthers) this.cancel((member) => member === to);
+    if (!this.#open.get(to)?.has(this.#options.nameOf(request))) this.cancel((member) => member === to);
     this.send(to, request);
-  }
-
-  /** The fetch expects one answer after the other. If they arrive side by side, it is told of the furthest. */
-  #onBytes(from: ReplicaId, request: OpenRequest, bytes: number): void {
-    const source = this.#sources.get(from);
-    request.bytes += bytes;
-    if (!source?.open.has(request) || request.bytes <= source.reportedBytes) return;
-    this.#options.onProgress(from, { type: null, bytes: request.bytes - source.reportedBytes });
-    source.reportedBytes = request.bytes;
   }
 
   /** Waits for answers, but at most for one tick of the fetch's clock. */
@@ -98,12 +79,10 @@ export class OpenRequests<Request, Message> {
 
   /** Frees the line of answers that nobody needs any longer; by default, of all. */
   cancel(isUnwanted: (member: ReplicaId) => boolean = () => true): void {
-    for (const [member, { open }] of this.#sources) {
+    for (const [member, open] of this.#open) {
       if (!isUnwanted(member)) continue;
-      this.#sources.delete(member);
-      const cancelled = [...open];
-      open.clear();
-      for (const { abort } of cancelled) abort.abort();
+      this.#open.delete(member);
+      for (const abort of open.values()) abort.abort();
     }
   }
 }

@@ -60,7 +60,8 @@ export class PlanSearch {
   #claimed: number | null = null;
   /** See `acknowledgedBound`. */
   #bound = Number.POSITIVE_INFINITY;
-  #canOrder = true;
+  /** What was decided when a request could not be ordered. */
+  #stuckAt: number | null = null;
 
   constructor(options: PlanSearchOptions) {
     this.#options = options;
@@ -108,6 +109,11 @@ export class PlanSearch {
     }
   }
 
+  /** A request can also fail in a leader change, after which the cluster goes on. */
+  get #canOrder(): boolean {
+    return this.#stuckAt === null || knownDecided(this.chain, this.poll.offers) > this.#stuckAt;
+  }
+
   /** Whether a checkpoint will come in the end, because a quorum works. */
   get #isPromising(): boolean {
     const view = this.chain.newest;
@@ -145,7 +151,7 @@ export class PlanSearch {
     const { offers } = this.poll;
     const decided = knownDecided(chain, offers);
     const pauseMs = rounds.advance({ decided, credible: credibleDecided(chain.newest, offers), least: this.#least });
-    if (this.#needsBatch(decided, rounds)) this.#canOrder = (await orderBatch()) !== false;
+    if (this.#needsBatch(decided, rounds)) this.#stuckAt = (await orderBatch()) === false ? decided : null;
     await waitFor(clock, pauseMs);
   }
 
@@ -186,7 +192,7 @@ export class PlanSearch {
 
   /** A snapshot that may lack writes, or whose size no other member confirms, is better than none. */
   #chooseLastResort(obstacle: string | null): Plan {
-    this.#canOrder = false;
+    this.#stuckAt = Number.POSITIVE_INFINITY;
     const plan = this.#choose() ?? this.#choose({ allowsUnconfirmedSize: true });
     if (plan) return plan;
     throw obstacle === null ? this.#explainNoPlan() : new QuorateError("QUORUM_UNAVAILABLE", obstacle);

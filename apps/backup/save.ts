@@ -32,6 +32,7 @@ import { Repeat, type SaveClock } from "./waiting.ts";
 
 /** Twice a replica's, because a request may first need a connection, and waits behind those of other clients. */
 const FIRST_SILENCE_US = 2 * SILENCE_US;
+const SHARED_SILENCE_US_MAX = 60_000_000;
 const LAG_REPORTS = { firstMs: 60_000, pauseMsMax: Number.POSITIVE_INFINITY };
 const INCOMPLETE =
   "warning: no quorum of replicas has confirmed that this snapshot is up to date, so acknowledged writes may be missing from it";
@@ -177,8 +178,15 @@ class Save {
   }
 
   #chargeDownload(donor: ReplicaId, { kind, members }: PlanFailed): void {
-    if (kind === "slow") this.#patience.wasSlow();
-    this.#patience.dropped(donor);
+    const patience = this.#patience;
+    if (kind === "slow") patience.wasSlow();
+    if (kind === "silent" && patience.silenceUs(donor, 0) < SHARED_SILENCE_US_MAX) {
+      // The cause may be on this side, such as a proxy that buffers. So it uses up none of the timeout yet.
+      for (const { id } of this.#search.chain.newest.members) patience.dropped(id);
+      this.#search.failures.demote(donor);
+      return;
+    }
+    patience.dropped(donor);
     // The donor has a part in a missing log, too: it chose the instance, and may have waited until that log was gone.
     for (const member of new Set([donor, ...members])) {
       if (kind === "lied") this.#search.failures.exclude(member);

@@ -67,6 +67,8 @@ interface Kept {
 
 const clock = systemClock();
 let stranger: Identity | null = null;
+/** The last open request with a `flow` at each admin port. */
+const lastFlows = new Map<string, Promise<unknown>>();
 const kept = new WeakMap<Transport, Map<string, Kept>>();
 
 export async function askMember(address: MemberAddress, path: string, options: MemberGet): Promise<MemberBytes> {
@@ -199,11 +201,21 @@ function isSlowToConnect(answer: Promise<unknown>, isConnected: () => boolean, t
 }
 
 /** With `connectMs`, gives up if the port neither accepts nor refuses a connection in that time. */
-async function getFromAdminPort(
-  address: AdminAddress,
-  path: string,
-  options: AdminGet & { readonly connectMs: number | null },
-): Promise<HttpBytes> {
+type AdminPortGet = AdminGet & { readonly connectMs: number | null };
+
+/**
+ * Answers with a `flow` arrive one after the other, as at the client port. More connections would starve each other.
+ */
+function getFromAdminPort(address: AdminAddress, path: string, options: AdminPortGet): Promise<HttpBytes> {
+  if (!options.flow) return getAtOnce(address, path, options);
+  const key = `${address.host} ${address.adminPort}`;
+  const get = (): Promise<HttpBytes> => getAtOnce(address, path, options);
+  const answer = (lastFlows.get(key) ?? Promise.resolve()).then(get, get);
+  lastFlows.set(key, answer);
+  return answer.finally(() => lastFlows.get(key) === answer && lastFlows.delete(key));
+}
+
+async function getAtOnce(address: AdminAddress, path: string, options: AdminPortGet): Promise<HttpBytes> {
   const { connectMs, timeoutMs, fetch } = options;
   if (fetch) return await adminGet(address, path, options);
   const startMs = clock.monotonicMs();

@@ -135,6 +135,29 @@ describe("a download", () => {
     await expect(saving).rejects.toThrow("the downloads from them have failed");
   });
 
+  it("ends although the donor trickles and the other members are out of reach", async () => {
+    const { save } = await written(LARGE);
+    let hasBegun = false;
+    const saving = save({
+      waitMs: 10_000,
+      rewrite(member, message) {
+        hasBegun ||= message.type === "MANIFEST";
+        return hasBegun && member > 0 ? null : message;
+      },
+      delayUs: (_, { type }) => (type === "CHUNK" ? TRICKLE_US : 20_000),
+    });
+    await expect(saving).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
+  });
+
+  it("needs no longer timeout for chunks that begin to arrive after 45 s", async () => {
+    const { save } = await written();
+    const { summary } = await save({
+      waitMs: 5_000,
+      latencyUs: (_, { type }) => (type === "CHUNK" ? 45 * SECOND_US : 0),
+    });
+    expect(summary.entries).toBe(3);
+  });
+
   it("waits for chunks and log that begin to arrive after 9 s", async () => {
     const { world, kv, save } = await written();
     void (async () => {
