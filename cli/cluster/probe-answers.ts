@@ -20,6 +20,8 @@ import { visit } from "./follow.ts";
 
 const FIRST_KEYS = { type: "range", from: EMPTY, to: null, limit: 3, reverse: false, keysOnly: true } as const;
 const NOOP = { type: "noop", payload: EMPTY, replyBytes: 8 } as const;
+/** Bounds the reads if the replicas never agree, as after a split. */
+const COMPARISONS_MAX = 16;
 const FEW_REPORTS = "too few replicas report that they vote";
 const UNKNOWN_SERVICE = "too few replicas report their service; releases up to 0.7.0 do so only from level 2 on";
 const NO_ANSWER = "no usable answer in time; try a longer --timeout";
@@ -81,7 +83,7 @@ export async function probeAnswers(
         liars.set(replica, { signKey, lastMs: timeMs });
       };
       const wrong = new WrongAnswers({ ...polls.surroundings, isStore: true, onWrongAnswer });
-      failure = await compareReads({ polls, wrong, timeoutMs, voters, missing });
+      failure = await compareUntilAgreed({ polls, wrong, timeoutMs, voters, missing });
     });
   }
   const unchecked = voters.filter((id) => !liars.has(id) && (failure !== null || missing.has(id)));
@@ -90,6 +92,19 @@ export async function probeAnswers(
     wrongAnswers: [...liars.values()],
     answerCheck: isComplete ? { state: "complete" } : { state: "incomplete", unchecked, reason: failure ?? NO_ANSWER },
   };
+}
+
+/** Correct replicas differ while a write is under way, so one disagreement is no reason for a warning. */
+async function compareUntilAgreed(probe: Probe): Promise<string | null> {
+  const { clock } = probe.polls.surroundings;
+  const lastStartMs = clock.monotonicMs() + probe.timeoutMs;
+  let failure = await compareReads(probe);
+  for (let count = 1; failure === NO_AGREEMENT && count < COMPARISONS_MAX; count++) {
+    if (clock.monotonicMs() > lastStartMs) break;
+    // With half the timeout, a repetition ends within the time of the first two rounds.
+    failure = await compareReads({ ...probe, timeoutMs: probe.timeoutMs / 2 });
+  }
+  return failure;
 }
 
 /** Returns why no value could be compared, or null. */

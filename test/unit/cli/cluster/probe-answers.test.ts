@@ -147,3 +147,35 @@ test("checks a near replica that demands a signature before the others answer", 
     expect(await named(cluster, 2_000)).toEqual([]);
   });
 });
+
+/** Each replica answers its first `count` gets of the key at a revision of its own, as during writes. */
+async function clusterUnderWrites(count: number, delayMs = 0): Promise<FakeCluster> {
+  const cluster = newCluster();
+  await storeLargeValue(cluster);
+  for (const replica of cluster.replicas) {
+    const revisions = { createRevision: 1, modRevision: 2 + replica.id, version: 2 + replica.id };
+    const newer = encodeResults([encodeResult({ type: "found", value: utf8("newer"), ...revisions })]);
+    let gets = 0;
+    replica.behaviour = (honest, request) => {
+      const command = decodeStoreCommand(request.commands[0] as Uint8Array);
+      const differs = command.type === "get" && command.key.length === 1 && gets++ < count;
+      return { ...honest, delayMs, ...(differs && { body: "full", result: newer }) };
+    };
+  }
+  return cluster;
+}
+
+test("reads again if writes keep correct replicas from agreeing", async () => {
+  expect(await named(await clusterUnderWrites(3))).toEqual([]);
+});
+
+test.for([0, 300])("gives up in time if replicas that answer after %i ms never agree", async (delayMs) => {
+  await inVirtualTime(async () => {
+    const cluster = await clusterUnderWrites(Number.POSITIVE_INFINITY, delayMs);
+    const clock = systemClock();
+    const startMs = clock.monotonicMs();
+    const { answerCheck } = await probe(cluster, 2_000);
+    expect(answerCheck).toMatchObject({ state: "incomplete", reason: expect.stringContaining("no quorum gave equal") });
+    expect(clock.monotonicMs() - startMs).toBeLessThan(4_000);
+  });
+});
