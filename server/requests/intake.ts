@@ -147,7 +147,7 @@ export class Intake {
   #awaitsLeader(connection: ClientConnection, key: string): boolean {
     const { queue } = this.#replica.core;
     const state = queue.find(key)?.state;
-    if (state === "waiting") return queue.eligibleOf(connection.client, this.#parts.clock.nowUs()) > 0;
+    if (state === "waiting") return queue.eligibleOf(connection.account, this.#parts.clock.nowUs()) > 0;
     return state === "proposed" || this.bodies.isInStage(connection, key);
   }
 

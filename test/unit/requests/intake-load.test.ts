@@ -24,6 +24,7 @@ import {
   type Request,
   type RequestKind,
 } from "../../../protocol/ordering/request.ts";
+import type { PendingRequest } from "../../../server/consensus/queue/client-queue.ts";
 import type { Source } from "../../../server/consensus/queue/quotas.ts";
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
@@ -31,7 +32,7 @@ import type { Intake } from "../../../server/requests/intake.ts";
 import { buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
 import { NewConnection } from "../../support/network-stubs.ts";
 import { CLUSTER, GENESIS, identityOf, viewOfSize } from "../archive/fixture.ts";
-import { EVERYBODY_KNOWN } from "./intake-requests.ts";
+import { EVERYBODY_KNOWN, TestConnection } from "./intake-requests.ts";
 
 const cluster: Cluster = {
   id: CLUSTER,
@@ -112,6 +113,8 @@ class Bench {
   readonly pending = new Set<string>();
   readonly asked: Source[] = [];
   readonly read: string[] = [];
+  /** The accounts that have a waiting request. */
+  readonly waiting = new Set<string>();
   readonly verifying: (() => void)[] = [];
   room = true;
   nowUs = 0;
@@ -157,6 +160,8 @@ class Bench {
               return this.room;
             },
             askedAgain: ({ key }) => this.pending.has(key),
+            find: () => (this.waiting.size > 0 ? ({ state: "waiting" } as PendingRequest) : undefined),
+            eligibleOf: (account) => Number(this.waiting.has(account)),
           },
         },
         input: ({ request }) => this.submitted.push(request),
@@ -216,6 +221,26 @@ describe("a replica's request intake with a full request queue", () => {
     expect(new Set(bench.asked)).toEqual(new Set(["reserved"]));
     expect(bench.submitted).toHaveLength(2);
   });
+});
+
+it("keeps the upload grant of a party's client while its request waits in the party's queue", () => {
+  const { intake, waiting } = new Bench();
+  const [first, second] = [new TestConnection("first"), new TestConnection("second")];
+  for (const connection of [first, second]) Object.assign(connection, { account: "party" });
+  const upload = { type: "UPLOAD", sequence: 1, frameBytes: 2_000_000 } as const;
+  intake.grants.ask(first, upload);
+  first.uploadedBytes = upload.frameBytes;
+  intake.grants.arrived(first, "key");
+  intake.grants.ask(second, upload);
+  const grantsAfterBatch = (): number => {
+    intake.executed([], (client) => client);
+    intake.grants.runPass();
+    return second.frames.length;
+  };
+  waiting.add("party");
+  expect(grantsAfterBatch()).toBe(0);
+  waiting.clear();
+  expect(grantsAfterBatch()).toBe(1);
 });
 
 describe("fair scheduling in a replica's request intake", () => {
