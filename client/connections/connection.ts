@@ -57,6 +57,8 @@ const BACKOFF_MS_MAX = 1_000;
 /** The backoff if the replica belongs to another cluster or refuses this identity. */
 const DEFINITE_BACKOFF_MS = 5_000;
 const LINKS_PAUSE_MS = 500;
+/** After this long, a question for view links counts as dropped by the gateway's rate limit. */
+const LINKS_LOST_MS = 5_000;
 /** After a large frame, the replica still counts as sending for this long. */
 const FRAME_GAP_MS = 100;
 const ADDRESSES_PAUSE_MS = 5_000;
@@ -313,8 +315,10 @@ export class Connection {
   /** Asks for view links, whether or not the replica has named a newer view. */
   pollLinks(): void {
     // The pause is doubled, because pings count towards the same rate limit of the gateway.
-    const isDue = this.#options.clock.monotonicMs() >= this.#linksQuestion.againAt + LINKS_PAUSE_MS;
-    if (isDue && this.#ready && !this.#linksQuestion.isAwaited) this.#askForLinks();
+    const { againAt, isAwaited } = this.#linksQuestion;
+    const isDue = this.#options.clock.monotonicMs() >= againAt + (isAwaited ? LINKS_LOST_MS : LINKS_PAUSE_MS);
+    // Copies would pile up at a stalled replica, and exceed that limit when it continues.
+    if (isDue && (isAwaited ? this.answers : this.#ready)) this.#askForLinks();
   }
 
   get #isAhead(): boolean {

@@ -552,4 +552,13 @@ export const BUGS: readonly Mutation[] = [
     find: "latin1(bound) > latin1(from) ? bound : from",
     replace: "bound",
   },
+  {
+    name: "dropped-question-for-links-is-final",
+    breaks: "availability",
+    rule: "7: a client repeats an unanswered question for view links",
+    foundBy: "test/unit/client/connections/views.test.ts",
+    file: "client/connections/connection.ts",
+    find: "isAwaited ? this.answers : this.#ready",
+    replace: "!isAwaited && this.#ready",
+  },
 ];

@@ -203,6 +203,16 @@ describe("a client that has lost its quorum because a member moved", () => {
     expect([kv.view.id, other.fetches]).toEqual([1, 1]);
   });
 
+  test("asks again after a pause if the other member has dropped the question", async () => {
+    const { clock, kv, other } = await moveOneOfTwo();
+    other.silentAboutLinks = true;
+    await clock.advance(4_000);
+    expect([kv.view.id, other.fetches]).toEqual([0, 1]);
+    other.silentAboutLinks = false;
+    expect(await awaitResult(clock, kv.put("a", "1"), 60_000)).toMatchObject({ version: 1n });
+    expect(other.fetches).toBe(2);
+  });
+
   test("asks again if the other member restarts quickly instead of sending the view proof", async () => {
     const { clock, cluster, kv, other } = await moveOneOfTwo();
     other.silentAboutLinks = true;
