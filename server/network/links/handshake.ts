@@ -57,7 +57,7 @@ export interface HandshakeContext extends BoxKeys {
   readonly self: ReplicaId;
   /** Undefined unless `peer` is another member. */
   secretOf(peer: ReplicaId): PeerSecret | undefined;
-  /** The peer misbehaved and is in backoff: its connections are closed without an answer. */
+  /** The peer misbehaved or connects too often: its connections are closed without an answer. */
   refuses(peer: ReplicaId): boolean;
   mustEncrypt(): boolean;
   /** A new nonce of `NONCE_BYTES` bytes (vocabulary.ts). */

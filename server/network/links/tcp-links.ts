@@ -32,6 +32,9 @@ export interface LinkLimits {
   readonly backoffMsMax: number;
   readonly queueBytesMax: number;
   readonly unauthenticatedMax: number;
+  /** A member may connect `connectsAtOnceMax` times in a burst, and then once in this time. */
+  readonly connectMsMin: number;
+  readonly connectsAtOnceMax: number;
 }
 
 const LIMITS: LinkLimits = {
@@ -41,6 +44,8 @@ const LIMITS: LinkLimits = {
   backoffMsMax: 2_000,
   queueBytesMax: LINK_QUEUE_BYTES_MAX,
   unauthenticatedMax: 64,
+  connectMsMin: 250,
+  connectsAtOnceMax: 32,
 };
 
 /**
@@ -83,6 +88,8 @@ interface Slot {
   /** Faults of the peer, until they are forgiven. Each doubles the backoff. */
   offences: number;
   refusedUntilMs: number;
+  /** When the peer's connections so far are paid for, at `connectMsMin` each. */
+  connectsPaidMs: number;
   queue: Uint8Array[];
   queueBytes: number;
   silentChecks: number;
@@ -125,7 +132,7 @@ class TcpLinks implements BareLinks {
       boxSecret: identity.boxSecret,
       boxKey: identity.boxKey,
       secretOf: (peer) => this.#slots.get(peer)?.secret,
-      refuses: (peer) => performance.now() < (this.#slots.get(peer)?.refusedUntilMs ?? 0),
+      refuses: (peer) => this.#refuses(peer),
       mustEncrypt: () => this.#mustEncrypt,
       nonce: options.nonce ?? (() => nonceOf(crypto, VOCABULARY)),
     };
@@ -172,6 +179,7 @@ class TcpLinks implements BareLinks {
       attempts: 0,
       offences: 0,
       refusedUntilMs: 0,
+      connectsPaidMs: 0,
       queue: [],
       queueBytes: 0,
       silentChecks: 0,
@@ -267,6 +275,15 @@ class TcpLinks implements BareLinks {
     this.#strangers.add(this.#link(socket, null), socket.remoteAddress ?? "unknown");
   }
 
+  /** Each connection makes this replica repeat messages, and renews the peer's budgets for answers. */
+  #refuses(peer: ReplicaId): boolean {
+    const slot = this.#slots.get(peer);
+    if (!slot) return false;
+    const { connectMsMin, connectsAtOnceMax } = this.#limits;
+    const nextConnectMs = slot.connectsPaidMs - (connectsAtOnceMax - 1) * connectMsMin;
+    return performance.now() < Math.max(slot.refusedUntilMs, nextConnectMs);
+  }
+
   #dial(slot: Slot): void {
     slot.redial = null;
     slot.attempts++;
@@ -289,6 +306,8 @@ class TcpLinks implements BareLinks {
     const slot = this.#slots.get(peer) as Slot;
     this.#strangers.delete(link);
     if (slot.dialling === link) slot.dialling = null;
+    // Only after authentication, so that nobody else can use up a member's connections.
+    if (!slot.dials) slot.connectsPaidMs = Math.max(slot.connectsPaidMs, performance.now()) + this.#limits.connectMsMin;
     if (slot.link) this.#events.onReplaced(peer, withoutPort(link.remote));
     slot.link?.close(null);
     slot.link = link;

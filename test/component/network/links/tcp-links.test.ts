@@ -359,6 +359,22 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
+  test("refuse a member that has connected too often, keep its link, and do not count impostors", async () => {
+    await victim.close();
+    seen = new Recorder();
+    victim = await harness.start(VICTIM, seen, { limits: { connectMsMin: 600_000, connectsAtOnceMax: 3 } });
+    await until(() => victim.connected().includes(HONEST), "honest again");
+    await until((await dialAs({ identity: newIdentity(nodeCrypto) })).closed, "impostor closed");
+    for (let count = 1; count <= 3; count++) {
+      await dialAs({});
+      await until(() => seen.count(`+${LIAR}`) === count, "linked");
+    }
+    const again = await dialAs({});
+    await until(() => again.closed() || seen.count(`+${LIAR}`) > 3, "an outcome");
+    expect(again.steps).toEqual([]);
+    expect(victim.connected()).toEqual([HONEST, LIAR]);
+  });
+
   test("accept a member right after rejecting an impostor that used its id", async () => {
     const { closed } = await dialAs({ identity: newIdentity(nodeCrypto) });
     await until(closed, "closed");
