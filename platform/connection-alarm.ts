@@ -38,7 +38,8 @@ export class ConnectionAlarm {
   turnedAway(port: keyof SocketBudget): void {
     if (!this.alarm) {
       const { descriptors, [port]: most } = this.#budget;
-      const full = `the ${port === "admin" ? "admin port" : "client port"} has ${Math.min(most, this.#ownMax)} connections and refuses new ones`;
+      const [name, effect] = port === "admin" ? ["admin", "closes old ones"] : ["client", "refuses new ones"];
+      const full = `the ${name} port has ${Math.min(most, this.#ownMax)} connections and ${effect}`;
       const cause = `the open file limit is ${descriptors}; raise it (LimitNOFILE= in systemd, or ulimit -n)`;
       const detail = `${full}: ${most < this.#ownMax ? cause : "that is this server's maximum; run another one"}`;
       this.#logger.warn({ code: "CONNECTIONS_FULL" }, detail);

@@ -12,6 +12,7 @@ import { AdminAccess } from "../network/admin/admin-access.ts";
 import { serverCrypto } from "../ports/sodium.ts";
 import { SnapshotAccess, type SnapshotSource } from "../snapshot/access.ts";
 import type { Host } from "./host.ts";
+import { hostNamesOf } from "./listen-at.ts";
 import type { ProcessParts } from "./process-parts.ts";
 
 /** The host must have started. */
@@ -63,6 +64,7 @@ export function createAdminRoutes(
       access: config.admin?.access ?? "all",
       token: config.admin?.token ?? null,
       mustEncrypt: () => host.clientsMustEncrypt,
+      hostNames: () => hostNamesOf(config, chain().newest),
       knows: (caller) => host.knows(caller),
     }),
     onError: (error) => logger.warn({ error: String(error) }, "an admin request failed"),

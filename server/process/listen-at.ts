@@ -35,6 +35,13 @@ export function dialledAt({ addresses }: ServerConfig, chain: ViewChain, view: V
   return (member) => reachedAt(known, view, member);
 }
 
+/** Every host that the replica's configuration or the view names. */
+export function hostNamesOf(config: ServerConfig, view: View): string[] {
+  const { member, cluster, addresses, listenHost, listenAdminHost } = config;
+  const places = [member, ...cluster.view.members, ...(addresses?.list?.addresses ?? []), ...view.members];
+  return [...places.map(({ host }) => host), listenHost, listenAdminHost].filter((host) => host !== null);
+}
+
 /** Oldest first. A replica that knows only an earlier view listens at its former address. */
 export function formerAddresses(chain: ViewChain, replica: ReplicaId): PeerAddress[] {
   const present = memberOf(chain.newest, replica);

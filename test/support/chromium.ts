@@ -21,7 +21,6 @@ const FLAGS = [
   "--no-first-run",
   "--disable-background-networking",
   "--disable-component-update",
-  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
   "--remote-debugging-port=0",
 ];
 
@@ -59,8 +58,11 @@ export class Browser {
     socket.on("message", (data) => this.#receive(JSON.parse(String(data)) as Answer));
   }
 
-  static async start(profile = temporaryFolder()): Promise<Browser> {
-    const program = new Program(CHROMIUM, [...FLAGS, `--user-data-dir=${profile}`, "about:blank"]);
+  /** The browser resolves `loopbackNames` to 127.0.0.1, and no other name. */
+  static async start(profile = temporaryFolder(), loopbackNames: readonly string[] = []): Promise<Browser> {
+    const rules = [...loopbackNames.map((name) => `MAP ${name} 127.0.0.1`), "MAP * ~NOTFOUND", "EXCLUDE 127.0.0.1"];
+    const resolver = `--host-resolver-rules=${rules.join(", ")}`;
+    const program = new Program(CHROMIUM, [...FLAGS, resolver, `--user-data-dir=${profile}`, "about:blank"]);
     const file = join(profile, "DevToolsActivePort");
     const port = await eventually(() => (existsSync(file) ? readFileSync(file, "utf8").split("\n")[0] || null : null), {
       what: "the browser",

@@ -8,6 +8,8 @@
  *    `admin.tokenFile`.
  * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and marks the request
  *    accordingly. The replica refuses such a request as a downgrade attack.
+ * 3. A request with a foreign `Host` does not count as local for /status and /cluster.json. It may come from a web
+ *    page, and the cluster file is all that a page needs to use an open cluster.
  */
 
 import { timingSafeEqual } from "node:crypto";
@@ -22,6 +24,7 @@ import {
   type SignedGet,
 } from "../../../protocol/gateway/admin-request.ts";
 import { openRequest, UNSEALED_PARAMETER } from "../../../protocol/gateway/sealed-request.ts";
+import { isOwnHost } from "./host-header.ts";
 
 export interface AdminAccessOptions extends AdminRequestCheck {
   readonly keys: () => BoxKeys;
@@ -30,17 +33,24 @@ export interface AdminAccessOptions extends AdminRequestCheck {
   /** The bearer token for status and metrics, or null if there is none. */
   readonly token: string | null;
   mustEncrypt(): boolean;
+  /** The host names in the replica's configuration and view; none by default. */
+  hostNames?(): readonly string[];
   /** Whether the keys belong to a client, an administrator or a replica of this cluster. */
   knows(keys: PublicKeys): boolean;
 }
 
 export interface AccessRequest extends SignedGet {
   readonly remote: string;
+  /** The `Host` header, if there is one. For a sealed request, that of the POST that carried it. */
+  readonly host?: string | undefined;
 }
 
 const ENCRYPT =
   "only callers on this machine can read this without a key; pass a client or administrator key to kv, or see admin.access and " +
   "admin.tokenFile in node.yaml";
+const FOREIGN_HOST =
+  "the Host header is not a name of this machine or cluster, so the request may come from a web page; use an IP address or " +
+  "localhost, pass a client or administrator key to kv, or see admin.tokenFile in node.yaml";
 const SEAL = "encrypt and sign the request, as kv does";
 const HIDDEN =
   "this replica supports encrypted requests, but the client was told otherwise; a proxy or an attacker may have altered the response";
@@ -60,8 +70,9 @@ export class AdminAccess {
 
   /** Why the caller may not read the status or the metrics, or null. */
   refusesStatus(request: AccessRequest): string | null {
-    if (this.#isOpenTo(request) || this.#hasToken(request)) return null;
-    if (!request.sealed) return ENCRYPT;
+    const isOpen = this.#isOpenTo(request);
+    if ((isOpen && this.#acceptsHost(request)) || this.#hasToken(request)) return null;
+    if (!request.sealed) return isOpen ? FOREIGN_HOST : ENCRYPT;
     const signer = this.signerOf(request);
     return typeof signer === "string" ? signer : null;
   }
@@ -85,6 +96,12 @@ export class AdminAccess {
 
   #isOpenTo({ remote }: AccessRequest): boolean {
     return this.#options.access === "all" || isThisMachine(remote);
+  }
+
+  #acceptsHost({ host, path }: AccessRequest): boolean {
+    // Browsers always send the header. Scrapers use names of their own, and the metrics do not let a page connect.
+    if (!host || path === "/metrics" || this.#options.access === "all") return true;
+    return isOwnHost(host, this.#options.hostNames?.() ?? []);
   }
 
   #hasToken({ authorization }: AccessRequest): boolean {

@@ -6,6 +6,7 @@
  * - POST /sealed accepts an encrypted request for any of these paths, or for one below /governance/. The gateway passes
  *   such requests to `answerAtClientPort`.
  */
+import type { Server, Socket } from "node:net";
 import { createBoundedServer, type HttpBounds } from "../../../platform/bounded-http.ts";
 import { socketBudget } from "../../../platform/socket-budget.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
@@ -13,6 +14,7 @@ import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { SignedGet } from "../../../protocol/gateway/admin-request.ts";
 import { SEALED_PATH, type SealedAnswer } from "../../../protocol/gateway/sealed-request.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
+import { Strangers } from "../base/strangers.ts";
 import type { AccessRequest, AdminAccess } from "./admin-access.ts";
 
 export interface HealthCheck {
@@ -73,7 +75,7 @@ export interface AdminOptions extends Answering {
   /** Named in the error if the port is taken; "adminPort" by default. */
   readonly setting?: string;
   /**
-   * Maximum open connections; defaults to the `socketBudget`. `onFull` reports each connection refused at this limit.
+   * Maximum open connections; defaults to the `socketBudget`. `onFull` reports each connection closed at this limit.
    */
   readonly socketsMax?: number;
   readonly onFull?: () => void;
@@ -149,20 +151,22 @@ async function governanceAnswer({ routes, access }: Answering, request: AdminReq
   return { type: BYTES, ...(await routes.governance({ path, query: new URLSearchParams(query), body, keys })) };
 }
 
-async function postedSealedAnswer(options: Answering, { method, body, remote }: AdminRequest): Promise<Answer> {
+async function postedSealedAnswer(options: Answering, { method, body, remote, host }: AdminRequest): Promise<Answer> {
   if (method !== "POST") return onlyFor(["POST"]);
-  const answer = await sealedAnswer(options, body, remote);
+  const answer = await sealedAnswer(options, body, { remote, host });
   if (!answer) return { status: 400, type: TEXT, body: "not encrypted for this replica\n" };
   return { status: 200, type: BYTES, body: answer };
 }
 
+type Caller = Pick<AccessRequest, "remote" | "host">;
+
 /** Null if the request was not encrypted for this replica. */
-async function sealedAnswer(options: Answering, message: Uint8Array, remote: string): Promise<Uint8Array | null> {
+async function sealedAnswer(options: Answering, message: Uint8Array, caller: Caller): Promise<Uint8Array | null> {
   const opened = options.access?.open(message);
   if (!opened) return null;
   const { path: url, authorization, body: sent } = opened.request;
   const method = sent.length > 0 ? "POST" : "GET";
-  const inner = { ...partsOf(url), authorization, method, body: sent, sealed: true, remote };
+  const inner = { ...partsOf(url), authorization, method, body: sent, sealed: true, ...caller };
   const { status, body } = await answerTo(options, inner);
   return opened.seal({ status, body: typeof body === "string" ? utf8(body) : body });
 }
@@ -172,7 +176,7 @@ async function sealedAnswer(options: Answering, message: Uint8Array, remote: str
  * a caller on this machine, because a proxy in front of the client port would make every caller look local.
  */
 export function answerAtClientPort(options: Answering, message: Uint8Array): Promise<Uint8Array | null> {
-  return sealedAnswer(options, message, UNKNOWN_CALLER);
+  return sealedAnswer(options, message, { remote: UNKNOWN_CALLER });
 }
 
 function partsOf(url: string): { path: string; query: string } {
@@ -250,12 +254,37 @@ const REQUEST_MS_MAX = 10_000;
 /** Node's default 30 s check interval would let silent callers hold their sockets for too long. */
 const TIMEOUTS = { headersTimeout: REQUEST_MS_MAX, requestTimeout: REQUEST_MS_MAX, connectionsCheckingInterval: 2_000 };
 
+/**
+ * At the limit, closes the least recently used connection of the address that has the most. Refusing the new one would
+ * let a single caller fail the liveness probe. Call the returned function for each request.
+ */
+function evictWhenFull(server: Server, options: AdminOptions): (socket: Socket) => void {
+  const socketsMax = options.socketsMax ?? socketBudget().admin;
+  const open = new Strangers<Socket>();
+  const noteUse = (socket: Socket): void => {
+    open.delete(socket);
+    if (!socket.destroyed) open.add(socket, socket.remoteAddress ?? UNKNOWN_CALLER);
+  };
+  server.on("connection", (socket) => {
+    noteUse(socket);
+    socket.once("close", () => open.delete(socket));
+    const evicted = open.size > socketsMax ? open.nextToEvict() : undefined;
+    if (!evicted) return;
+    // Its "close" comes only after the other connections of this iteration have been accepted.
+    open.delete(evicted);
+    evicted.destroy();
+    options.onFull?.();
+  });
+  return noteUse;
+}
+
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
 export async function openAdmin(options: AdminOptions): Promise<Admin> {
   const server = createBoundedServer(TIMEOUTS, BOUNDS, async (request, response, body) => {
     const { method = "", headers, socket } = request;
     const remote = callerOf(socket.remoteAddress ?? "", (name) => headers[name]);
-    const caller = { authorization: headers.authorization ?? "", remote };
+    const caller = { authorization: headers.authorization ?? "", remote, host: headers.host };
+    noteUse(socket);
     const answer = await answerTo(options, { method, body, sealed: false, ...partsOf(request.url ?? ""), ...caller });
     // Node.js does not set Content-Length in responses to HEAD.
     const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
@@ -266,8 +295,7 @@ export async function openAdmin(options: AdminOptions): Promise<Admin> {
   Object.assign(server, { httpAllowHalfOpen: true });
   // A caller that has given up looks the same, and must not keep its connection while an answer hangs.
   server.on("connection", (socket) => socket.once("end", () => socket.setTimeout(REQUEST_MS_MAX)));
-  server.maxConnections = options.socketsMax ?? socketBudget().admin;
-  server.on("drop", () => options.onFull?.());
+  const noteUse = evictWhenFull(server, options);
   const port = await listening(server, { listen: options.listen, setting: options.setting ?? "adminPort" });
   return {
     port,

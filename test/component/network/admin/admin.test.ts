@@ -1,15 +1,16 @@
 // Tier: component
 /** The admin port (server/network/admin/admin.ts). */
 import { once } from "node:events";
-import { request as httpRequest } from "node:http";
+import { request as httpRequest, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
-import { text } from "node:stream/consumers";
+import { buffer, text } from "node:stream/consumers";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { adminGet } from "../../../../client/admin/admin-port.ts";
 import { type Digest, sameBytes } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { authorizationText } from "../../../../protocol/gateway/admin-request.ts";
 import { sealRequest } from "../../../../protocol/gateway/sealed-request.ts";
 import { type Admin, type AdminRoutes, type Health, openAdmin } from "../../../../server/network/admin/admin.ts";
 import { AdminAccess, type AdminAccessOptions } from "../../../../server/network/admin/admin-access.ts";
@@ -185,6 +186,56 @@ describe("a replica's admin HTTP port", () => {
     test("lets local requests read everything without a key", async () => {
       await openWith({});
       for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(200);
+    });
+
+    /** `fetch` cannot set Host. */
+    async function send(path: string, headers: Record<string, string>, body?: Uint8Array) {
+      const method = body ? "POST" : "GET";
+      const request = httpRequest({ host: "127.0.0.1", port: admin.port, path, method, headers }).end(body);
+      const [response] = (await once(request, "response")) as [IncomingMessage];
+      return { status: response.statusCode, body: await buffer(response) };
+    }
+    const FOREIGN = { host: "page.example:7002" };
+
+    test("refuses the status and the cluster file to a local caller with a foreign Host, and says why", async () => {
+      await openWith({ hostNames: () => ["kv.example"] });
+      for (const path of ["/status", "/cluster.json", "/cluster.json?/metrics"]) {
+        const { status, body } = await send(path, FOREIGN);
+        expect([status, String(body)]).toEqual([403, expect.stringMatching(/Host header .* use an IP address/)]);
+        for (const host of ["localhost:1", "kv.example"]) expect((await send(path, { host })).status).toBe(200);
+      }
+    });
+
+    test("ignores Host for health checks and metrics, with the token, and if access is open to all", async () => {
+      await openWith({ token: "0123456789abcdef" });
+      for (const path of ["/livez", "/readyz", "/health", "/metrics"])
+        expect((await send(path, FOREIGN)).status).toBe(200);
+      expect((await send("/status", { ...FOREIGN, authorization: "Bearer 0123456789abcdef" })).status).toBe(200);
+      await openWith({ access: "all" });
+      expect((await send("/status", FOREIGN)).status).toBe(200);
+    });
+
+    test("answers a local request without Host", async () => {
+      await openWith({});
+      const socket = connect({ host: "127.0.0.1", port: admin.port });
+      expect(await text(socket.end("GET /status HTTP/1.0\r\n\r\n"))).toContain("200 OK");
+    });
+
+    test("does not make a remote caller local because of its Host", async () => {
+      await openWith({}, "10.0.0.9");
+      expect((await send("/status", { host: "localhost" })).status).toBe(403);
+    });
+
+    test("requires a known key for an encrypted request with a foreign Host", async () => {
+      await openWith({});
+      const statusOf = async (keys: Identity): Promise<number | undefined> => {
+        const request = { cluster, replica: 1, timestampMs: Date.now(), method: "SEALED", path: "/status" } as const;
+        const authorization = authorizationText(request, { keys, sign: nodeCrypto.signer(keys.signSeed) });
+        const to = { cluster, replica: 1, boxKey: replica.boxKey };
+        const sealed = sealRequest(nodeCrypto, to, { path: "/status", authorization });
+        return sealed.open((await send("/sealed", FOREIGN, sealed.message)).body)?.status;
+      };
+      expect([await statusOf(stranger), await statusOf(client)]).toEqual([403, 200]);
     });
 
     test("does not treat requests forwarded by a local proxy as local", async () => {
@@ -387,6 +438,40 @@ describe("a replica's admin HTTP port", () => {
         () => 0,
       );
     await expect.poll(answered, { timeout: TIMEOUT_MS }).toBe(200);
+  });
+
+  describe("with all connections in use", () => {
+    beforeEach(async () => {
+      await admin.close();
+      const routes: AdminRoutes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };
+      admin = await openAdmin({ access: null, listen: { host: "127.0.0.1", port: 0 }, routes, socketsMax: 3 });
+    });
+
+    /** Rejects if the connection is closed instead. */
+    function probe(socket: Socket): Promise<Socket> {
+      return new Promise((resolve, reject) => {
+        if (socket.destroyed) reject(new Error("closed"));
+        socket.once("data", () => resolve(socket)).once("close", () => reject(new Error("closed")));
+        socket.write("GET /livez HTTP/1.1\r\nHost: replica\r\n\r\n");
+      });
+    }
+    const open = (localAddress: string): Promise<Socket> =>
+      probe(connect({ host: "127.0.0.1", port: admin.port, localAddress }).on("error", () => undefined));
+
+    test("answers a probe, and closes the least recently used connection for it", async () => {
+      const [used, idle] = [await open("127.0.0.1"), await open("127.0.0.1"), await open("127.0.0.1")];
+      await probe(used);
+      await open("127.0.0.1");
+      await expect(probe(idle)).rejects.toThrow("closed");
+      await probe(used);
+    });
+
+    // Other systems have only one loopback address.
+    test.runIf(process.platform === "linux")("closes only connections of the address that has the most", async () => {
+      const other = await open("127.0.0.1");
+      for (let count = 0; count < 10; count++) await open("127.0.0.2");
+      await probe(other);
+    });
   });
 
   test("fails with PORT_IN_USE if the port is taken, and frees the port on close", async () => {
