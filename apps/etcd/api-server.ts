@@ -109,7 +109,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
       const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
       // Newest first, so that a TLS socket is destroyed before the TCP socket that it uses.
       for (const socket of [...sockets].reverse()) socket.destroy();
-      await Promise.all([closed, store.watches.close()]);
+      await Promise.all([closed, store.finish(), store.watches.close()]);
     },
   };
 }

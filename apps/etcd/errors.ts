@@ -95,6 +95,8 @@ const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {
   UNKNOWN_OUTCOME: timedOut,
 };
 
+const MAY_BE_EXECUTED: readonly unknown[] = ["unknown", "executed"];
+
 /** The code of an SDK error. `instanceof` would fail, because the SDK may be in another bundle. */
 export function codeOf(error: unknown): string | undefined {
   const { code } = (error ?? {}) as { code?: unknown };
@@ -108,8 +110,9 @@ export function etcdErrorOf(error: unknown): EtcdError {
     message: string;
     detail?: { outcome?: unknown; reason?: unknown; need?: unknown };
   };
-  // The write was sent before the quorum was lost, so it may still be executed.
-  if (code === "QUORUM_UNAVAILABLE" && detail?.outcome === "unknown") return timedOut();
+  // The write was sent before the quorum was lost or the server stopped, so it may still be executed.
+  if ((code === "QUORUM_UNAVAILABLE" || code === "CLOSED") && MAY_BE_EXECUTED.includes(detail?.outcome))
+    return timedOut();
   if (code === "REFUSED" && detail?.reason === "CONFLICT") return keyNotFound();
   if (code === "NOT_PERMITTED") return new PermissionDenied(message);
   // Too few replicas accept the API server's key.

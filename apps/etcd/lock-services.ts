@@ -1,6 +1,5 @@
 /** etcd's `Lock` and `Election` services (queue.ts). */
 import type Long from "long";
-import { EMPTY } from "../../protocol/base/bytes.ts";
 import type { StoreEntry } from "../../protocol/store/store-commands.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import { EtcdError, status } from "./errors.ts";
@@ -41,7 +40,7 @@ export class LockService {
   }
 
   async lock({ name, lease }: Named & { readonly lease: Long }, { signal }: Call) {
-    const { key } = await waitUntilFirst(this.#store, { name, lease, value: EMPTY }, signal);
+    const { key } = await this.#store.finishing(waitUntilFirst(this.#store, { name, lease, value: null }, signal));
     return { header: this.#store.header(), key };
   }
 
@@ -63,7 +62,7 @@ export class ElectionService {
     request: Named & { readonly lease: Long; readonly value: Uint8Array },
     { signal }: Call,
   ): Promise<Answer & { readonly leader: LeaderKey }> {
-    const { key, createRevision, lease } = await waitUntilFirst(this.#store, request, signal);
+    const { key, createRevision, lease } = await this.#store.finishing(waitUntilFirst(this.#store, request, signal));
     return { header: this.#store.header(), leader: { name: request.name, key, rev: createRevision, lease } };
   }
 

@@ -1,12 +1,22 @@
 /**
  * The queue for a lock or an election. Each client has a key under `name/`, attached to its lease, and the oldest key
  * holds the lock. etcd's libraries and Quorate's SDK use the same keys, so all of them can share a lock.
+ *
+ * Calls with one lease share one key, also across API servers. A library's own mutex adopts that key without writing
+ * it, and a program may merely read the queue. So no server can know who relies on a key.
+ *
+ * Invariants
+ * 1. Only Unlock, Resign and the end of its lease remove the oldest key. So whoever has seen it there holds the lock.
+ * 2. A waiting key is removed only if its call is cancelled, and then at once or never, as in etcd.
+ * 3. A repeated call writes a waiting key again, so that an earlier call cannot remove it. It writes the oldest key
+ *    only to change its value.
  */
 
 import Long from "long";
 import { concat, EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import {
   type Comparison,
+  decodeStoreResult,
   encodeStoreCommand,
   RELATIONS,
   type StoreCommand,
@@ -14,16 +24,17 @@ import {
   type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { EtcdError, status } from "./errors.ts";
-import type { Failures } from "./failed-calls.ts";
+import { EtcdError, failAfterWrite, leaseNotFound, status } from "./errors.ts";
 import { type Bounds, below, only, requireKey } from "./key-range.ts";
 import { grantLease } from "./lease-service.ts";
 import { AtRevision, pageCommand } from "./moment.ts";
 import { leaseBytes } from "./numbers.ts";
-import { as, type Store } from "./store.ts";
+import { as, type CallOptions, type Store } from "./store.ts";
 
 /** The TTL if the client passes no lease, as in etcd. */
 const LEASE_SECONDS = 60;
+/** A later removal could hit a key that a library has adopted meanwhile. etcd gives up after 7 s. */
+const WITHDRAW_MS = 5_000;
 
 export interface Waiter {
   readonly key: Uint8Array;
@@ -35,73 +46,99 @@ export function queueOf(name: Uint8Array): Bounds {
   return below(requireKey(concat([name, utf8("/")])));
 }
 
+interface Entered extends Waiter {
+  readonly modRevision: number;
+  /** True if the key is known to be the oldest. */
+  readonly isFirst: boolean;
+}
+
+export interface Applicant {
+  readonly name: Uint8Array;
+  readonly lease: Long;
+  /** If null, an existing key keeps its value. */
+  readonly value: Uint8Array | null;
+}
+
 /** Waits until the client with this lease has the lock. @throws EtcdError, QuorateError */
-export async function waitUntilFirst(
-  store: Store,
-  { name, lease: given, value }: { readonly name: Uint8Array; readonly lease: Long; readonly value: Uint8Array },
-  signal: AbortSignal,
-): Promise<Waiter> {
-  const queue = queueOf(name);
+export async function waitUntilFirst(store: Store, applicant: Applicant, signal: AbortSignal): Promise<Waiter> {
+  const queue = queueOf(applicant.name);
+  const given = applicant.lease;
   const lease = given.isZero() ? (await grantLease(store, Long.ZERO, LEASE_SECONDS, { signal })).ID : given;
-  const key = concat([queue.from, utf8(lease.toString(16))]);
-  const call = store.failedCalls.begin(key);
-  let written: StoreResultOf<"written"> | null = null;
-  const giveUp = async (error: unknown): Promise<void> => {
-    // A write that has timed out may still be executed, and its key would then block the queue.
-    const result = written ?? (await store.resolveWrite(error));
-    if (result?.type === "written") await withdraw(store, { queue, key }, call.fail(result));
-  };
-  try {
-    // A client that is already queued keeps its place. Its key is written anyway, so that `withdraw` notices this call.
-    written = as("written", await store.write(putCommand({ key, lease }, value)));
-    const waiter = { key, createRevision: written.createRevision, lease };
-    for (;;) {
-      const { entries, revision } = await entriesOf(store, queue);
-      if (!entries.some((entry) => isWaiter(entry, waiter))) {
-        throw new EtcdError(status.UNKNOWN, "mutex: session is expired");
-      }
-      const before = entries.filter((entry) => entry.createRevision < waiter.createRevision).at(-1);
-      if (!before) {
-        signal.throwIfAborted();
-        call.end();
-        return waiter;
-      }
-      await store.waitUntilDeleted(before.key, revision, signal);
-    }
-  } catch (error) {
-    // If this fails, the key is deleted when its lease ends.
-    void giveUp(error)
-      .catch(() => undefined)
-      .finally(call.end);
+  let waiter: Entered | null = null;
+  while (!waiter) {
+    signal.throwIfAborted();
+    waiter = await enter(store, queue, { ...applicant, lease });
+  }
+  if (waiter.isFirst) return waiter;
+  const isFirst = await awaitTurn(store, { queue, waiter }, signal).catch(async (error: unknown) => {
+    if (!signal.aborted) failAfterWrite();
+    // If this fails, the key stays until its lease ends.
+    await withdraw(store, queue, waiter).catch(() => undefined);
     throw error;
+  });
+  if (!isFirst) throw new EtcdError(status.UNKNOWN, "mutex: session is expired");
+  return waiter;
+}
+
+/** Creates the client's key, or takes over its existing one. Null if that was removed meanwhile. */
+async function enter(store: Store, queue: Bounds, { lease, value }: Applicant): Promise<Entered | null> {
+  const key = concat([queue.from, utf8(lease.toString(16))]);
+  const create: StoreCommand = { type: "set", key, value: value ?? EMPTY, lease: leaseBytes(lease), ifRevision: null };
+  // With the count, a client that may not read the queue is refused before it has a key in it.
+  const count: StoreCommand = { type: "count", ...queue, revision: 0 };
+  const isAbsent = compare(only(key), "createRevision", "=", 0);
+  const command = branch(isAbsent, [create, count], [{ type: "getAt", key, revision: 0 }]);
+  const [own, counted] = as("txn", await store.write(command)).results.map(decodeStoreResult);
+  if (own?.type === "written") {
+    const { count: keys, next } = as("counted", counted);
+    return { ...own, key, lease, isFirst: keys === 1 && next === null };
+  }
+  const entry = as("entryAt", own).entry as StoreEntry;
+  const waiter = { key, lease, createRevision: entry.createRevision };
+  // The lease may now belong to another client, and a holder's call has no write that would be refused for that.
+  const { seconds } = as("leasesKept", await store.repeat({ type: "keepLeases", ids: [leaseBytes(lease)] }));
+  if (!seconds[0]) throw leaseNotFound();
+  const rewrite = valueCommand(waiter, value);
+  const ifFirst = value === null || sameBytes(value, entry.value ?? EMPTY) ? [] : [rewrite];
+  const queued = await writeIfQueued(store, waiter, branch(isOldest(queue, waiter), ifFirst, [rewrite]));
+  if (!queued.succeeded) return null;
+  const { succeeded: isFirst } = as("txn", queued.results.map(decodeStoreResult)[0]);
+  return { ...waiter, modRevision: queued.revision, isFirst };
+}
+
+/** Waits through outages, because the key would outlast a failed call. False if the key is gone. */
+async function awaitTurn(
+  store: Store,
+  { queue, waiter }: { readonly queue: Bounds; readonly waiter: Waiter },
+  signal: AbortSignal,
+): Promise<boolean> {
+  for (;;) {
+    const { entries, revision } = await entriesOf(store, queue, { signal, timeoutMs: Number.POSITIVE_INFINITY });
+    if (!entries.some((entry) => isWaiter(entry, waiter))) return false;
+    const before = entries.filter((entry) => entry.createRevision < waiter.createRevision).at(-1);
+    if (!before) return true;
+    await store.waitUntilDeleted(before.key, revision, signal);
   }
 }
 
-/**
- * Removes the key of a failed call, unless another call may have got the lock with it. Calls with the same lease, such
- * as a retry after a deadline, share the key, and may go through different API servers.
- */
-async function withdraw(
-  store: Store,
-  { queue, key }: { readonly queue: Bounds; readonly key: Uint8Array },
-  { count, latest: { createRevision, modRevision, version } }: Failures,
-): Promise<void> {
-  const remove = { type: "delete", key, ifRevision: null } as const;
-  const isLatestCall = compare(only(key), "modRevision", "=", modRevision);
-  const holdsLock = compare(queue, "createRevision", ">", createRevision - 1);
-  // An earlier call that is not known to have failed may have got the lock.
-  const removal = version === count ? remove : branch(holdsLock, [], [remove]);
-  // The call may have failed because of an outage, which the removal must outlast.
-  await store.write(branch(isLatestCall, [removal]), { timeoutMs: Number.POSITIVE_INFINITY });
+async function withdraw(store: Store, queue: Bounds, waiter: Entered): Promise<void> {
+  const remove = { type: "delete", key: waiter.key, ifRevision: null } as const;
+  const isLatestCall = compare(only(waiter.key), "modRevision", "=", waiter.modRevision);
+  await store.write(branch(isLatestCall, [branch(isOldest(queue, waiter), [], [remove])]), { timeoutMs: WITHDRAW_MS });
 }
 
-function putCommand({ key, lease }: Pick<Waiter, "key" | "lease">, value: Uint8Array): StoreCommand {
-  return { type: "set", key, value, lease: leaseBytes(lease), ifRevision: null };
+function isOldest(queue: Bounds, { createRevision }: Waiter): Comparison {
+  return compare(queue, "createRevision", ">", createRevision - 1);
+}
+
+/** A null `value` keeps the current one, and so does a lease of 0. */
+function valueCommand({ key, lease }: Waiter, value: Uint8Array | null): StoreCommand {
+  return { type: "set", key, value, lease: lease.isZero() ? null : leaseBytes(lease), ifRevision: null };
 }
 
 /** Updates a waiter's value. Returns the new revision, or null if the waiter is no longer queued. */
 export async function announce(store: Store, waiter: Waiter, value: Uint8Array): Promise<number | null> {
-  const { succeeded, revision } = await writeIfQueued(store, waiter, putCommand(waiter, value));
+  const { succeeded, revision } = await writeIfQueued(store, waiter, valueCommand(waiter, value));
   return succeeded ? revision : null;
 }
 
@@ -114,11 +151,11 @@ export async function leave(store: Store, waiter: Waiter): Promise<number> {
 export async function entriesOf(
   store: Store,
   bounds: Bounds,
-  { keysOnly = true } = {},
+  { keysOnly = true, ...options }: CallOptions & { readonly keysOnly?: boolean } = {},
 ): Promise<{ readonly entries: readonly StoreEntry[]; readonly revision: number }> {
   const wanted = { bounds, limit: Number.POSITIVE_INFINITY, reverse: false, keysOnly };
-  const first = as("pageAt", await store.read(pageCommand(wanted, 0)));
-  const entries = [...(await new AtRevision(store, first.revision).entries(wanted, first))];
+  const first = as("pageAt", await store.read(pageCommand(wanted, 0), options));
+  const entries = [...(await new AtRevision(store, first.revision, options).entries(wanted, first))];
   return { entries: entries.sort((a, b) => a.createRevision - b.createRevision), revision: first.revision };
 }
 

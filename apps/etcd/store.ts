@@ -16,12 +16,11 @@ import { waitUntilDeleted } from "../../client/locking/wait-until-deleted.ts";
 import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { bytesOf, fromHex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import type { QuorateError } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
-import { type EtcdError, etcdErrorOf, PermissionDenied } from "./errors.ts";
-import { FailedCalls } from "./failed-calls.ts";
+import { codeOf, type EtcdError, etcdErrorOf, PermissionDenied, timedOut } from "./errors.ts";
 import { GroupCommit } from "./group-commit.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";
@@ -38,8 +37,11 @@ export interface ReadOptions extends CallOptions {
   readonly serializable?: boolean;
 }
 
+/** The codes with which replicas turn a request away before it is ordered. */
+const ADMISSION_CODES: readonly (string | undefined)[] = ["STORAGE_FULL", "MEMORY_FULL", "NOT_PERMITTED"];
+const FINISH_MS_MAX = 2_000;
+
 export class Store {
-  readonly failedCalls: FailedCalls = new FailedCalls();
   readonly #kv: Kv<unknown>;
   readonly #commands: Commands;
   readonly #groups: GroupCommit;
@@ -54,6 +56,8 @@ export class Store {
     const options = { timeoutMs: Number.POSITIVE_INFINITY };
     return as("entryAt", await this.read({ type: "getAt", key, revision }, options)).entry;
   });
+  readonly #clock: Clock;
+  readonly #unfinished = new Set<Promise<unknown>>();
   #revision = 0;
 
   /** `open` opens further connections with the client key of `kv`. */
@@ -62,6 +66,7 @@ export class Store {
     this.compaction = new Compaction(this, clock);
     this.watches = new WatchConnections(kv, open);
     this.#kv = kv;
+    this.#clock = clock;
     this.#groups = new GroupCommit(clock, () => performance.eventLoopUtilization().active);
     this.#commands = new Commands(kv.service, {
       clock,
@@ -134,21 +139,48 @@ export class Store {
 
   /** Executes a command exactly once. @throws QuorateError */
   async write(command: StoreCommand, options: CallOptions = {}): Promise<StoreResult> {
-    const result = await this.#groups.run(() => this.#commands.write(options, () => command, same));
+    let result: StoreResult;
+    try {
+      result = await this.#groups.run(() => this.#commands.write(options, () => command, same));
+    } catch (error) {
+      result = await this.#resolveRefused(error);
+    }
     this.#see(result);
     return result;
   }
 
   /**
-   * Waits, without a timeout, for the outcome of the write that failed with `error`, and cancels it if it is still
-   * pending. Returns its result, or null if it has none. @throws QuorateError
+   * Some replicas can refuse a write while another gets it ordered, and etcd's clients take a refusal for final. So
+   * this cancels the write, or returns its result. @throws `error` if it is no such refusal, or the write was not
+   * executed
    */
-  async resolveWrite(error: unknown): Promise<StoreResult | null> {
-    // Not only timeouts: a repeated copy of a write can be refused while the first is still pending.
-    if (!(error instanceof QuorateError) || error.detail.outcome !== "unknown") return null;
-    const requestId = error.detail.requestId as RequestId;
-    const outcome = await this.#kv.service.outcome(requestId, { timeoutMs: Number.POSITIVE_INFINITY });
-    return outcome.type === "replied" ? readResult(outcome.bytes) : null;
+  async #resolveRefused(error: unknown): Promise<StoreResult> {
+    if (!ADMISSION_CODES.includes(codeOf(error)) || (error as QuorateError).detail.outcome !== "unknown") throw error;
+    const outcome = await this.#kv.service
+      .outcome((error as QuorateError).detail.requestId as RequestId)
+      .catch((cause) => {
+        // A revoked key cannot ask, and its clients must learn the reason.
+        throw etcdErrorOf(cause) instanceof PermissionDenied ? error : timedOut();
+      });
+    if (outcome.type === "replied") return readResult(outcome.bytes);
+    throw outcome.type === "cancelled" ? error : timedOut();
+  }
+
+  /** Lets `finish` wait for this call, which may still write after its client has gone. */
+  finishing<T>(call: Promise<T>): Promise<T> {
+    this.#unfinished.add(call);
+    return call.finally(() => this.#unfinished.delete(call));
+  }
+
+  /** Waits briefly for those calls. Their connections must be closed. */
+  finish(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#clock.after(FINISH_MS_MAX, resolve);
+      void Promise.allSettled(this.#unfinished).then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
   }
 
   /** Executes an idempotent command. @throws QuorateError */

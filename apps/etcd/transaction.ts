@@ -16,7 +16,7 @@ import {
   type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { codeOf, failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
+import { codeOf, compacted, failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
 import { type Bounds, boundsOf } from "./key-range.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./messages.ts";
 import { AtRevision, Between, type Moment } from "./moment.ts";
@@ -30,6 +30,8 @@ type Fields = Omit<ResponseOp[keyof ResponseOp] & object, "header">;
 interface Step {
   readonly name: keyof ResponseOp;
   readonly operation: Operation<{ readonly header: unknown }>;
+  /** The revision that a range reads; 0 for the newest. */
+  readonly revision?: number;
 }
 
 interface Transaction {
@@ -41,7 +43,12 @@ interface Transaction {
 /** The branch that was executed, with the results of each step. */
 interface Executed {
   readonly succeeded: boolean;
-  readonly parts: readonly (Executed | { readonly step: Step; readonly results: readonly StoreResult[] })[];
+  readonly parts: readonly (Executed | ExecutedStep)[];
+}
+
+interface ExecutedStep {
+  readonly step: Step;
+  readonly results: readonly StoreResult[];
 }
 
 const isStep = (part: Step | Transaction): part is Step => "operation" in part;
@@ -51,33 +58,54 @@ export async function executeTransaction(store: Store, request: TxnRequest): Pro
   const transaction = transactionOf(request);
   requireSize(transaction);
   const isWrite = writes(transaction);
+  const { compaction } = store;
   const pastRevisions = pastRevisionsOf(request);
   // A write cannot fail once it has taken effect. A read is checked last, because a Compact may finish while it runs.
-  if (isWrite && pastRevisions.length > 0) await requireKept(store, pastRevisions);
+  if (isWrite && pastRevisions.length > 0) await compaction.refresh();
+  const lost = new Set(isWrite ? pastRevisions.filter((revision) => !compaction.keeps(revision)) : []);
   const send = async (entriesMax: number): Promise<StoreResultOf<"txn">> => {
-    const command = commandOf(transaction, entriesMax);
+    const command = commandOf(transaction, (each) => limited(failingAt(lost, each), entriesMax));
     return as("txn", await (isWrite ? store.write(command) : store.read(command)));
   };
-  const result = await send(RANGE_ENTRIES_MAX).catch((error: unknown) => {
-    if (codeOf(error) !== "TXN_TOO_LARGE") throw error;
-    // Nothing was changed. Together the first pages may be too much work, and the history has the rest.
-    return send(1);
-  });
-  if (!isWrite && pastRevisions.length > 0) await requireKept(store, pastRevisions);
+  const result = await send(RANGE_ENTRIES_MAX)
+    .catch((error: unknown) => {
+      if (codeOf(error) !== "TXN_TOO_LARGE") throw error;
+      // Nothing was changed. Together the first pages may be too much work, and the history has the rest.
+      return send(1);
+    })
+    .catch((error: unknown) => {
+      throw lost.size > 0 && codeOf(error) === "FUTURE_REVISION" ? compacted() : error;
+    });
   const executed = executedOf(transaction, result);
+  if (!isWrite && pastRevisions.length > 0) {
+    await compaction.refresh();
+    for (const { step } of stepsOf(executed)) compaction.requireKept(step.revision ?? 0);
+  }
   const { revision } = result;
   const response = answerOf(store, executed, { revision, seen: seenBy(store, executed, revision) });
-  return hasChanges(executed) ? response.catch(failAfterWrite) : response;
+  return stepsOf(executed).some(hasWritten) ? response.catch(failAfterWrite) : response;
 }
 
-function hasChanges({ parts }: Executed): boolean {
-  return parts.some((part) => ("step" in part ? part.results.some(hasChanged) : hasChanges(part)));
+function stepsOf({ parts }: Executed): ExecutedStep[] {
+  return parts.flatMap((part) => ("step" in part ? part : stepsOf(part)));
 }
 
-/** @throws EtcdError, QuorateError */
-async function requireKept({ compaction }: Store, revisions: readonly number[]): Promise<void> {
-  await compaction.refresh();
-  for (const revision of revisions) compaction.requireKept(revision);
+function hasWritten({ results }: ExecutedStep): boolean {
+  return results.some(hasChanged);
+}
+
+/**
+ * The store may still have a revision that etcd's clients have compacted. A read of a future one instead makes it
+ * refuse the whole transaction, but only if that branch runs.
+ */
+function failingAt(lost: ReadonlySet<number>, command: StoreCommand): StoreCommand {
+  return "revision" in command && lost.has(command.revision)
+    ? { ...command, revision: Number.MAX_SAFE_INTEGER }
+    : command;
+}
+
+function limited(command: StoreCommand, entriesMax: number): StoreCommand {
+  return command.type === "rangeAt" ? { ...command, limit: Math.min(command.limit, entriesMax) } : command;
 }
 
 function pastRevisionsOf({ success, failure }: TxnRequest): number[] {
@@ -100,7 +128,8 @@ function transactionOf({ compare, success, failure }: TxnRequest): Transaction {
 /** @throws EtcdError */
 function stepOf(request: RequestOp): Step | Transaction {
   const { request_range: range, request_put: put, request_delete_range: remove, request_txn: txn } = request;
-  if (range) return { name: "response_range", operation: rangeOperation(range) };
+  if (range)
+    return { name: "response_range", operation: rangeOperation(range), revision: readRevisionOf(range.revision) };
   if (put) return { name: "response_put", operation: putOperation(put) };
   if (remove) return { name: "response_delete_range", operation: deleteOperation(remove) };
   if (txn) return transactionOf(txn);
@@ -163,11 +192,12 @@ function writes({ success, failure }: Transaction): boolean {
   return [...success, ...failure].some((part) => (isStep(part) ? part.operation.changes !== null : writes(part)));
 }
 
-function commandOf({ conditions, success, failure }: Transaction, entriesMax: number): StoreCommandOf<"txn"> {
-  const limited = (command: StoreCommand): StoreCommand =>
-    command.type === "rangeAt" ? { ...command, limit: Math.min(command.limit, entriesMax) } : command;
+function commandOf(
+  { conditions, success, failure }: Transaction,
+  adapt: (command: StoreCommand) => StoreCommand,
+): StoreCommandOf<"txn"> {
   const encoded = (part: Step | Transaction): Uint8Array[] =>
-    (isStep(part) ? part.operation.commands.map(limited) : [commandOf(part, entriesMax)]).map(encodeStoreCommand);
+    (isStep(part) ? part.operation.commands.map(adapt) : [commandOf(part, adapt)]).map(encodeStoreCommand);
   return {
     type: "txn",
     conditions: [...conditions],
@@ -195,15 +225,7 @@ interface Seen {
 }
 
 function seenBy(store: Store, executed: Executed, revision: number): ReadonlyMap<Step, Seen> {
-  const steps: { readonly step: Step; readonly results: readonly StoreResult[] }[] = [];
-  const collect = ({ parts }: Executed): void => {
-    for (const part of parts) {
-      if ("step" in part) steps.push(part);
-      else collect(part);
-    }
-  };
-  collect(executed);
-  const hasWritten = ({ results }: { readonly results: readonly StoreResult[] }): boolean => results.some(hasChanged);
+  const steps = stepsOf(executed);
   const last = steps.findLastIndex(hasWritten);
   const changed: Bounds[] = [];
   return new Map(

@@ -5,7 +5,7 @@
 import type { Type } from "protobufjs";
 import { partsOf } from "../../../../apps/etcd/encoded-entries.ts";
 import { etcdErrorOf } from "../../../../apps/etcd/errors.ts";
-import { messageOf } from "../../../../apps/etcd/json-messages.ts";
+import { jsonOf, messageOf } from "../../../../apps/etcd/json-messages.ts";
 import { Leader } from "../../../../apps/etcd/leader.ts";
 import { Monitoring } from "../../../../apps/etcd/monitoring.ts";
 import { type ReplicaReport, Reports } from "../../../../apps/etcd/reports.ts";
@@ -42,6 +42,8 @@ export interface ApiServer {
   readonly clock: FakeClock;
   /** Answers one request, such as `call("etcdserverpb.KV/Range", { key: base64("a") })`. */
   call(path: string, request?: object, options?: CallOptions): Promise<Answer>;
+  /** Like `call`, but lets no time pass, and answers with etcd's JSON. */
+  start(path: string, request: object, signal: AbortSignal): Promise<Answer>;
   stream(path: string, options?: CallOptions): Stream;
   /** Gets a page such as `/health?serializable=true`. */
   page(url: string): Promise<Answer>;
@@ -103,6 +105,16 @@ export async function startApiServer(
         throw etcdErrorOf(error);
       });
       return shown(response, answer);
+    },
+    async start(path, json, signal) {
+      const { handler, request, response } = handlerOf(path);
+      if (handler.streams) throw new Error(`${path} is a stream`);
+      const answer = await handler.answer(messageOf(request, json), {
+        signal,
+        address: ADDRESS,
+        requiresLeader: false,
+      });
+      return jsonOf(response, response.decode(Buffer.concat(partsOf(response, answer))));
     },
     stream(path, { requiresLeader = false } = {}) {
       const { handler, request, response } = handlerOf(path);

@@ -4,11 +4,13 @@
 import Long from "long";
 import { expect, test, vi } from "vitest";
 import { entriesOf, queueOf, waitUntilFirst } from "../../../../apps/etcd/queue.ts";
-import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { Commands } from "../../../../client/commands/commands.ts";
+import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
+import { findTwoHolders, type LockSystem } from "../../../support/lock-sequences.ts";
 import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
-import { startApiServer } from "./fixture.ts";
+import { base64, startApiServer } from "./fixture.ts";
 
 const name = utf8("l");
 
@@ -19,7 +21,7 @@ async function startServers() {
   for (const ID of [1, 2]) await one.call("etcdserverpb.Lease/LeaseGrant", { ID, TTL: 60 });
   const lock = (lease: number, { store } = one) => {
     const gone = new AbortController();
-    const outcome = waitUntilFirst(store, { name, lease: Long.fromNumber(lease), value: EMPTY }, gone.signal).then(
+    const outcome = waitUntilFirst(store, { name, lease: Long.fromNumber(lease), value: null }, gone.signal).then(
       () => "held",
       () => "failed",
     );
@@ -30,7 +32,7 @@ async function startServers() {
     const { entries } = await awaitResult(one.clock, entriesOf(other.store, queueOf(name)));
     return entries.map(({ key }) => latin1(key));
   };
-  return { cluster: service.cluster, one, other, lock, readQueue };
+  return { kv: service.kv, cluster: service.cluster, one, other, lock, readQueue };
 }
 
 test("a cancelled etcd Lock call does not release the lock that its retry got through another API server", async () => {
@@ -47,18 +49,6 @@ test("a cancelled etcd Lock call does not release the lock that its lease alread
   expect(await readQueue()).toEqual(["l/1"]);
   lock(1).cancel();
   expect(await readQueue()).toEqual(["l/1"]);
-});
-
-test("a cancelled etcd Lock call releases a lock that only it has asked for", async () => {
-  const { lock, readQueue } = await startServers();
-  lock(1).cancel();
-  expect(await readQueue()).toEqual([]);
-});
-
-test("an etcd lock stays free if a call and all its retries are cancelled while their writes are pending", async () => {
-  const { lock, readQueue } = await startServers();
-  for (let attempt = 0; attempt < 3; attempt++) lock(1).cancel();
-  expect(await readQueue()).toEqual([]);
 });
 
 test.for([0, 1, 2])("an etcd lock stays held if only call %i of three is not cancelled", async (kept) => {
@@ -80,25 +70,75 @@ test("a waiter for an etcd lock keeps its place until its retry is cancelled too
   expect(await readQueue()).toEqual(["l/1"]);
 });
 
-test("an etcd Lock call that fails after joining the queue does not block the lock", async () => {
+test("the key of a cancelled etcd Lock call stays if it holds the lock, because a program may have read that", async () => {
   const { one, lock, readQueue } = await startServers();
-  vi.spyOn(one.store, "read").mockRejectedValueOnce(new Error("busy"));
-  const { outcome } = lock(1);
-  const queue = await readQueue();
-  expect([await outcome, queue]).toEqual(["failed", []]);
+  lock(1);
+  const waiter = lock(2);
+  expect(await readQueue()).toEqual(["l/1", "l/2"]);
+  const unlocked = one.store.write({ type: "delete", key: utf8("l/1"), ifRevision: null });
+  waiter.cancel();
+  expect(await readQueue()).toEqual(["l/2"]);
+  await unlocked;
 });
 
-test.for([0, 1])("an etcd lock stays free after a call has timed out in a stall (%i retries)", async (retries) => {
+test("an etcd Lock call that fails after joining the queue does not look refused", async () => {
+  const { one, lock } = await startServers();
+  lock(1);
+  vi.spyOn(one.store, "read").mockRejectedValueOnce(new QuorateError("BUSY", "busy"));
+  await expect(one.call("v3lockpb.Lock/Lock", { name: base64("l"), lease: 2 })).rejects.toThrow("request timed out");
+});
+
+test("a waiter for an etcd lock outlasts an outage", async () => {
   const { cluster, one, lock, readQueue } = await startServers();
-  cluster.paused = true;
-  const { outcome } = lock(1);
-  await one.clock.advance(11_000);
-  expect(await outcome).toBe("failed");
-  if (retries > 0) lock(1).cancel();
-  await one.clock.advance(2_000);
+  lock(1);
+  const waiter = lock(2);
+  await readQueue();
+  const read = one.store.read.bind(one.store);
+  vi.spyOn(one.store, "read").mockImplementationOnce((command, options) => {
+    cluster.paused = true;
+    return read(command, options);
+  });
+  await one.call("v3lockpb.Lock/Unlock", { key: base64("l/1") });
+  await one.clock.advance(30_000);
   cluster.resume();
   await one.clock.advance(3_000);
-  expect(await readQueue()).toEqual([]);
+  expect(await waiter.outcome).toBe("held");
+});
+
+test("a holder's repeated call changes its key only for a new value", async () => {
+  const { one } = await startServers();
+  const named = { name: base64("l"), lease: 1 };
+  const versions: unknown[] = [];
+  for (const value of ["a", "a", null, "b"]) {
+    if (value === null) await one.call("v3lockpb.Lock/Lock", named);
+    else await one.call("v3electionpb.Election/Campaign", { ...named, value: base64(value) });
+    const { entries } = await awaitResult(one.clock, entriesOf(one.store, queueOf(name), { keysOnly: false }));
+    versions.push(entries.map((entry) => `${latin1(entry.value as Uint8Array)} ${entry.version}`).join());
+  }
+  expect(versions).toEqual(["a 1", "a 1", "a 1", "b 2"]);
+});
+
+test("Proclaim with lease 0 keeps the key's lease", async () => {
+  const { one } = await startServers();
+  await one.call("v3electionpb.Election/Campaign", { name: base64("l"), lease: 1 });
+  const read = async () =>
+    (await awaitResult(one.clock, entriesOf(one.store, queueOf(name), { keysOnly: false }))).entries[0];
+  const before = await read();
+  const leader = { name: base64("l"), key: base64("l/1"), rev: before?.createRevision };
+  await one.call("v3electionpb.Election/Proclaim", { leader, value: base64("new") });
+  expect(await read()).toMatchObject({ version: 2, lease: before?.lease });
+});
+
+test("an API server that stops first removes the keys of its waiting calls", async () => {
+  const { one, lock, readQueue } = await startServers();
+  lock(1);
+  const waiter = lock(2);
+  void one.store.finishing(waiter.outcome);
+  await readQueue();
+  waiter.cancel();
+  const write = vi.spyOn(one.store, "write");
+  await awaitResult(one.clock, one.store.finish(), 500);
+  expect(write).toHaveResolvedTimes(1);
 });
 
 test("an etcd Lock call that has timed out in a stall does not release the lock of its retry", async () => {
@@ -113,7 +153,10 @@ test("an etcd Lock call that has timed out in a stall does not release the lock 
   expect([await retry.outcome, await readQueue()]).toEqual(["held", ["l/1"]]);
 });
 
-test("a waiter for an etcd lock leaves the queue although it is cancelled during a long outage", async () => {
+test.for([
+  [2_000, ["l/1"]],
+  [20_000, ["l/1", "l/2"]],
+] as const)("a waiter that is cancelled in an outage of %i ms leaves the queue soon or never", async ([ms, queue]) => {
   const { cluster, one, lock, readQueue } = await startServers();
   lock(1);
   const waiter = lock(2);
@@ -121,25 +164,36 @@ test("a waiter for an etcd lock leaves the queue although it is cancelled during
   for (const replica of cluster.replicas) cluster.disconnect(Object.assign(replica, { down: true }));
   await one.clock.advance(100);
   waiter.cancel();
-  await one.clock.advance(20_000);
+  await one.clock.advance(ms);
   for (const replica of cluster.replicas) replica.down = false;
   await one.clock.advance(10_000);
-  expect(await readQueue()).toEqual(["l/1"]);
+  expect(await readQueue()).toEqual(queue);
 });
 
-test("an etcd lock stays free if a copy of its write is refused, and another is executed", async () => {
-  const { cluster, one, lock, readQueue } = await startServers();
-  const write = one.store.write.bind(one.store);
-  vi.spyOn(one.store, "write").mockImplementationOnce((command) =>
-    write(command, { timeoutMs: 100 }).catch(({ detail }) => {
-      throw new QuorateError("STORAGE_FULL", "the disks are full", detail);
-    }),
-  );
-  cluster.paused = true;
-  const { outcome } = lock(1);
-  await one.clock.advance(2_000);
-  cluster.resume();
-  await one.clock.advance(3_000);
-  const queue = await readQueue();
-  expect([await outcome, queue]).toEqual(["failed", []]);
+test.for([
+  ["cancelled", "database space exceeded"],
+  ["unknown", "request timed out"],
+  ["executed", "request timed out"],
+] as const)("a write that some replicas refuse, and whose outcome is %s, gets: %s", async ([type, text]) => {
+  const { kv, one } = await startServers();
+  const refusal = new QuorateError("STORAGE_FULL", "the disks are full", { outcome: "unknown" });
+  vi.spyOn(Commands.prototype, "write").mockRejectedValueOnce(refusal);
+  vi.spyOn(kv.service, "outcome").mockResolvedValueOnce({ type });
+  await expect(one.call("etcdserverpb.KV/Put", { key: base64("k") })).rejects.toThrow(text);
 });
+
+test.for([1, 2, 3, 4, 5, 6, 7, 8])(
+  "a lock never has two holders in a random sequence of calls (seed %i)",
+  async (seed) => {
+    const { cluster, one, other } = await startServers();
+    const system: LockSystem = {
+      servers: [one.start, other.start],
+      stall: () => Object.assign(cluster, { paused: true }),
+      resume: () => cluster.resume(),
+      pass: (ms) => one.clock.advance(ms),
+    };
+    const { violations, acquired } = await findTwoHolders(system, { seed, steps: 150 });
+    expect(violations).toEqual([]);
+    expect(acquired).toBeGreaterThan(0);
+  },
+);

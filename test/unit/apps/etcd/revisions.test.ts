@@ -214,3 +214,19 @@ test("an etcd DeleteRange does not look refused if only its first step was execu
   const { count } = await one.call(`${KV}/Range`, { ...ALL, count_only: true });
   expect(count).toBeLessThan(keys.length);
 });
+
+test.for(["request_put", "request_range"])(
+  "a transaction with a %s fails for a compacted revision only if that branch runs",
+  async (operation) => {
+    const { one, put } = await started(LEVEL_NEWEST);
+    const [old, newest] = [await put("a"), await put("a")];
+    await one.call(`${KV}/Compact`, { revision: newest });
+    const step = { [operation]: { key: base64("b") } };
+    const branches = { success: [step], failure: [step, { request_range: { key: base64("a"), revision: old } }] };
+    const ifAt = (mod_revision: unknown) =>
+      one.call(`${KV}/Txn`, { compare: [{ key: base64("a"), target: "MOD", mod_revision }], ...branches });
+    await expect(ifAt(old)).rejects.toThrow("required revision has been compacted");
+    expect(await one.call(`${KV}/Range`, { key: base64("b") })).toMatchObject({ count: 0 });
+    expect(await ifAt(newest)).toMatchObject({ succeeded: true });
+  },
+);
