@@ -68,8 +68,7 @@ test("the same sequences run against etcd", { timeout: TEST_MS_MAX }, async ({ s
   const etcd = await EtcdCluster.start(programs);
   onTestFinished(() => etcd.close());
   const { violations, acquired } = await search(etcd.urls.slice(0, 2), etcd.pids.slice(1));
-  console.log(
-    [`etcd ${programs.version}: violations in ${violations.length} of ${SEEDS} seeds`, ...violations].join("\n"),
-  );
+  const lines = [`etcd ${programs.version}: violations in ${violations.length} of ${SEEDS} seeds`, ...violations];
+  process.stdout.write(`${lines.join("\n")}\n`);
   expect(acquired).toBeGreaterThan(SEEDS);
 });
