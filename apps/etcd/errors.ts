@@ -113,6 +113,10 @@ export function etcdErrorOf(error: unknown): EtcdError {
   // The write was sent before the quorum was lost or the server stopped, so it may still be executed.
   if ((code === "QUORUM_UNAVAILABLE" || code === "CLOSED") && MAY_BE_EXECUTED.includes(detail?.outcome))
     return timedOut();
+  if (code === "REFUSED" && (detail?.reason === "STORAGE_FULL" || detail?.reason === "MEMORY_FULL")) {
+    if (!MAY_BE_EXECUTED.includes(detail.outcome)) return noSpace();
+    return new EtcdError(status.UNKNOWN, `it is unknown whether the write was executed; ${message}`);
+  }
   if (code === "REFUSED" && detail?.reason === "CONFLICT") return keyNotFound();
   if (code === "NOT_PERMITTED") return new PermissionDenied(message);
   // Too few replicas accept the API server's key.

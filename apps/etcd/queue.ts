@@ -7,9 +7,10 @@
  *
  * Invariants
  * 1. Only Unlock, Resign and the end of its lease remove the oldest key. So whoever has seen it there holds the lock.
- * 2. A waiting key is removed only if its call is cancelled, and then at once or never, as in etcd.
+ * 2. A waiting key is removed only if its call is cancelled while it waits, and then within `WITHDRAW_MS` or never.
  * 3. A repeated call writes a waiting key again, so that an earlier call cannot remove it. It writes the oldest key
  *    only to change its value.
+ * 4. A cancelled call sends no other write.
  */
 
 import Long from "long";
@@ -33,7 +34,7 @@ import { as, type CallOptions, type Store } from "./store.ts";
 
 /** The TTL if the client passes no lease, as in etcd. */
 const LEASE_SECONDS = 60;
-/** A later removal could hit a key that a library has adopted meanwhile. etcd gives up after 7 s. */
+/** A later removal could hit a key that a library has adopted meanwhile. etcd has this race for longer. */
 const WITHDRAW_MS = 5_000;
 
 export interface Waiter {
@@ -65,10 +66,9 @@ export async function waitUntilFirst(store: Store, applicant: Applicant, signal:
   const given = applicant.lease;
   const lease = given.isZero() ? (await grantLease(store, Long.ZERO, LEASE_SECONDS, { signal })).ID : given;
   let waiter: Entered | null = null;
-  while (!waiter) {
-    signal.throwIfAborted();
-    waiter = await enter(store, queue, { ...applicant, lease });
-  }
+  while (!waiter) waiter = await enter(store, { ...applicant, lease }, signal);
+  // The client has long moved on if the cancellation came during a stall, and may have adopted the key.
+  signal.throwIfAborted();
   if (waiter.isFirst) return waiter;
   const isFirst = await awaitTurn(store, { queue, waiter }, signal).catch(async (error: unknown) => {
     if (!signal.aborted) failAfterWrite();
@@ -81,14 +81,15 @@ export async function waitUntilFirst(store: Store, applicant: Applicant, signal:
 }
 
 /** Creates the client's key, or takes over its existing one. Null if that was removed meanwhile. */
-async function enter(store: Store, queue: Bounds, { lease, value }: Applicant): Promise<Entered | null> {
+async function enter(store: Store, { name, lease, value }: Applicant, signal: AbortSignal): Promise<Entered | null> {
+  const queue = queueOf(name);
   const key = concat([queue.from, utf8(lease.toString(16))]);
   const create: StoreCommand = { type: "set", key, value: value ?? EMPTY, lease: leaseBytes(lease), ifRevision: null };
   // With the count, a client that may not read the queue is refused before it has a key in it.
   const count: StoreCommand = { type: "count", ...queue, revision: 0 };
   const isAbsent = compare(only(key), "createRevision", "=", 0);
   const command = branch(isAbsent, [create, count], [{ type: "getAt", key, revision: 0 }]);
-  const [own, counted] = as("txn", await store.write(command)).results.map(decodeStoreResult);
+  const [own, counted] = as("txn", await store.write(command, { signal })).results.map(decodeStoreResult);
   if (own?.type === "written") {
     const { count: keys, next } = as("counted", counted);
     return { ...own, key, lease, isFirst: keys === 1 && next === null };
@@ -96,11 +97,15 @@ async function enter(store: Store, queue: Bounds, { lease, value }: Applicant): 
   const entry = as("entryAt", own).entry as StoreEntry;
   const waiter = { key, lease, createRevision: entry.createRevision };
   // The lease may now belong to another client, and a holder's call has no write that would be refused for that.
-  const { seconds } = as("leasesKept", await store.repeat({ type: "keepLeases", ids: [leaseBytes(lease)] }));
+  const { seconds } = as(
+    "leasesKept",
+    await store.repeat({ type: "keepLeases", ids: [leaseBytes(lease)] }, { signal }),
+  );
   if (!seconds[0]) throw leaseNotFound();
   const rewrite = valueCommand(waiter, value);
   const ifFirst = value === null || sameBytes(value, entry.value ?? EMPTY) ? [] : [rewrite];
-  const queued = await writeIfQueued(store, waiter, branch(isOldest(queue, waiter), ifFirst, [rewrite]));
+  const takeOver = ifQueued(waiter, branch(isOldest(queue, waiter), ifFirst, [rewrite]));
+  const queued = as("txn", await store.write(takeOver, { signal }));
   if (!queued.succeeded) return null;
   const { succeeded: isFirst } = as("txn", queued.results.map(decodeStoreResult)[0]);
   return { ...waiter, modRevision: queued.revision, isFirst };
@@ -124,7 +129,7 @@ async function awaitTurn(
 async function withdraw(store: Store, queue: Bounds, waiter: Entered): Promise<void> {
   const remove = { type: "delete", key: waiter.key, ifRevision: null } as const;
   const isLatestCall = compare(only(waiter.key), "modRevision", "=", waiter.modRevision);
-  await store.write(branch(isLatestCall, [branch(isOldest(queue, waiter), [], [remove])]), { timeoutMs: WITHDRAW_MS });
+  await store.writeWithin(branch(isLatestCall, [branch(isOldest(queue, waiter), [], [remove])]), WITHDRAW_MS);
 }
 
 function isOldest(queue: Bounds, { createRevision }: Waiter): Comparison {
@@ -164,8 +169,11 @@ function isWaiter({ key, createRevision }: StoreEntry, waiter: Waiter): boolean 
 }
 
 async function writeIfQueued(store: Store, waiter: Waiter, command: StoreCommand): Promise<StoreResultOf<"txn">> {
-  const isQueued = compare(only(waiter.key), "createRevision", "=", waiter.createRevision);
-  return as("txn", await store.write(branch(isQueued, [command])));
+  return as("txn", await store.write(ifQueued(waiter, command)));
+}
+
+function ifQueued({ key, createRevision }: Waiter, command: StoreCommand): StoreCommand {
+  return branch(compare(only(key), "createRevision", "=", createRevision), [command]);
 }
 
 function compare(

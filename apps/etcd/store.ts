@@ -13,6 +13,7 @@ import type { ReplicaState } from "../../client/connections/replicas.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { LeaseGranting } from "../../client/leases/lease-granting.ts";
 import { waitUntilDeleted } from "../../client/locking/wait-until-deleted.ts";
+import { withOutcome } from "../../client/requests/failures.ts";
 import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { bytesOf, fromHex } from "../../protocol/base/bytes.ts";
@@ -20,7 +21,7 @@ import type { QuorateError } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
-import { codeOf, type EtcdError, etcdErrorOf, PermissionDenied, timedOut } from "./errors.ts";
+import { type EtcdError, etcdErrorOf, PermissionDenied, timedOut } from "./errors.ts";
 import { GroupCommit } from "./group-commit.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";
@@ -30,6 +31,7 @@ import { type Connection, WatchConnections } from "./watch-connections.ts";
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;
+  readonly deadlineMs?: number | undefined;
 }
 
 export interface ReadOptions extends CallOptions {
@@ -37,8 +39,8 @@ export interface ReadOptions extends CallOptions {
   readonly serializable?: boolean;
 }
 
-/** The codes with which replicas turn a request away before it is ordered. */
-const ADMISSION_CODES: readonly (string | undefined)[] = ["STORAGE_FULL", "MEMORY_FULL", "NOT_PERMITTED"];
+/** Replicas with full disks cannot answer at all. */
+const RESOLVE_MS_MAX = 1_000;
 const FINISH_MS_MAX = 2_000;
 
 export class Store {
@@ -151,19 +153,21 @@ export class Store {
 
   /**
    * Some replicas can refuse a write while another gets it ordered, and etcd's clients take a refusal for final. So
-   * this cancels the write, or returns its result. @throws `error` if it is no such refusal, or the write was not
-   * executed
+   * this cancels the write, or returns its result. @throws `error`, with the outcome if that has become known
    */
   async #resolveRefused(error: unknown): Promise<StoreResult> {
-    if (!ADMISSION_CODES.includes(codeOf(error)) || (error as QuorateError).detail.outcome !== "unknown") throw error;
-    const outcome = await this.#kv.service
-      .outcome((error as QuorateError).detail.requestId as RequestId)
-      .catch((cause) => {
-        // A revoked key cannot ask, and its clients must learn the reason.
-        throw etcdErrorOf(cause) instanceof PermissionDenied ? error : timedOut();
-      });
-    if (outcome.type === "replied") return readResult(outcome.bytes);
-    throw outcome.type === "cancelled" ? error : timedOut();
+    const { detail } = error as Partial<QuorateError>;
+    if (detail?.reason === undefined || detail.outcome !== "unknown") throw error;
+    const asking = this.#kv.service.outcome(detail.requestId as RequestId, { timeoutMs: RESOLVE_MS_MAX });
+    const outcome = await asking.catch(() => null);
+    if (outcome?.type === "replied") return readResult(outcome.bytes);
+    if (outcome?.type === "cancelled") throw withOutcome(error as QuorateError, "not-sent");
+    throw outcome?.type === "executed" ? timedOut() : error;
+  }
+
+  /** Executes a command within this time or never. @throws QuorateError */
+  writeWithin(command: StoreCommand, timeoutMs: number): Promise<StoreResult> {
+    return this.write(command, { timeoutMs, deadlineMs: this.#clock.wallMs() + timeoutMs });
   }
 
   /** Lets `finish` wait for this call, which may still write after its client has gone. */

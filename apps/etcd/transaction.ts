@@ -51,6 +51,9 @@ interface ExecutedStep {
   readonly results: readonly StoreResult[];
 }
 
+/** A revision that no store reaches, and that differs from the one to which larger numbers are reduced. */
+const UNREACHED = Number.MAX_SAFE_INTEGER - 1;
+
 const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 
 /** @throws EtcdError, QuorateError */
@@ -74,7 +77,8 @@ export async function executeTransaction(store: Store, request: TxnRequest): Pro
       return send(1);
     })
     .catch((error: unknown) => {
-      throw lost.size > 0 && codeOf(error) === "FUTURE_REVISION" ? compacted() : error;
+      const isLost = lost.size > 0 && codeOf(error) === "FUTURE_REVISION" && String(error).includes(`${UNREACHED}`);
+      throw isLost ? compacted() : error;
     });
   const executed = executedOf(transaction, result);
   if (!isWrite && pastRevisions.length > 0) {
@@ -99,9 +103,7 @@ function hasWritten({ results }: ExecutedStep): boolean {
  * refuse the whole transaction, but only if that branch runs.
  */
 function failingAt(lost: ReadonlySet<number>, command: StoreCommand): StoreCommand {
-  return "revision" in command && lost.has(command.revision)
-    ? { ...command, revision: Number.MAX_SAFE_INTEGER }
-    : command;
+  return "revision" in command && lost.has(command.revision) ? { ...command, revision: UNREACHED } : command;
 }
 
 function limited(command: StoreCommand, entriesMax: number): StoreCommand {

@@ -81,6 +81,46 @@ test("the key of a cancelled etcd Lock call stays if it holds the lock, because 
   await unlocked;
 });
 
+test("a call that is cancelled during its first write leaves its key, which a library may have adopted", async () => {
+  const { cluster, one, lock, readQueue } = await startServers();
+  lock(1);
+  await readQueue();
+  cluster.paused = true;
+  const waiter = lock(2);
+  await one.clock.advance(200);
+  waiter.cancel();
+  cluster.resume();
+  expect([await readQueue(), await readQueue()].at(-1)).toEqual(["l/1", "l/2"]);
+});
+
+test("a repeated Campaign that is cancelled in a stall does not write its value afterwards", async () => {
+  const { cluster, one } = await startServers();
+  const named = { name: base64("l"), lease: 1 };
+  await one.call("v3electionpb.Election/Campaign", { ...named, value: base64("first") });
+  cluster.paused = true;
+  const gone = new AbortController();
+  one.start("v3electionpb.Election/Campaign", { ...named, value: base64("stale") }, gone.signal).catch(() => {});
+  await one.clock.advance(200);
+  gone.abort();
+  cluster.resume();
+  await one.clock.advance(1_000);
+  expect(await one.call("v3electionpb.Election/Leader", { name: named.name })).toMatchObject({
+    kv: { value: "first" },
+  });
+});
+
+test("a removal that is held up for long is not executed", async () => {
+  const { cluster, one, lock, readQueue } = await startServers();
+  lock(1);
+  const waiter = lock(2);
+  await readQueue();
+  cluster.paused = true;
+  waiter.cancel();
+  await one.clock.advance(12_000);
+  cluster.resume();
+  expect(await readQueue()).toEqual(["l/1", "l/2"]);
+});
+
 test("an etcd Lock call that fails after joining the queue does not look refused", async () => {
   const { one, lock } = await startServers();
   lock(1);
@@ -172,11 +212,11 @@ test.for([
 
 test.for([
   ["cancelled", "database space exceeded"],
-  ["unknown", "request timed out"],
+  ["unknown", "it is unknown whether the write was executed"],
   ["executed", "request timed out"],
 ] as const)("a write that some replicas refuse, and whose outcome is %s, gets: %s", async ([type, text]) => {
   const { kv, one } = await startServers();
-  const refusal = new QuorateError("STORAGE_FULL", "the disks are full", { outcome: "unknown" });
+  const refusal = new QuorateError("REFUSED", "a quorum refused", { reason: "STORAGE_FULL", outcome: "unknown" });
   vi.spyOn(Commands.prototype, "write").mockRejectedValueOnce(refusal);
   vi.spyOn(kv.service, "outcome").mockResolvedValueOnce({ type });
   await expect(one.call("etcdserverpb.KV/Put", { key: base64("k") })).rejects.toThrow(text);
