@@ -95,6 +95,8 @@ const statusSchema = z.object({
         .max(EXPIRING_SHOWN),
     })
     .nullish(),
+  /** `most` is the limit on clients. */
+  clients: z.object({ most: count }).nullish(),
   clientsMustEncrypt: z.boolean().optional(),
   /** Clients that connected without encryption in the last 7 days, and the last 20 of them. */
   plainClients: z

@@ -271,14 +271,14 @@ async function prepareMember(
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT */
 async function prepareKeys(io: Io, globals: Globals, nodeFile: string | true): Promise<void> {
-  const { writeNextKeys } = await import("../local/write-member.ts");
+  const { KEEP_NEXT_KEYS, writeNextKeys } = await import("../local/write-member.ts");
   const { replica, keyFile, rotationFile } = writeNextKeys(nodeFile === true ? null : nodeFile, io.env);
   if (globals.output === "json") {
     return await writeOut(io, `${JSON.stringify({ replica, keyFile, rotation: rotationFile })}\n`);
   }
   const rotate = `  ${programWord("kv", io)} view rotate-key ${shellPath(rotationFile)}${sameCluster(globals)}`;
   const steps = ["then, as an administrator:", rotate, ""];
-  await writeOut(io, [`created ${keyFile}: the next keys of replica ${replica}`, ...steps].join("\n"));
+  await writeOut(io, [`created ${keyFile}: the next keys of replica ${replica}`, KEEP_NEXT_KEYS, ...steps].join("\n"));
 }
 
 /**

@@ -134,14 +134,18 @@ function rejectCommand(io: Io): Command {
     )
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { linesText, standingLines } = await import("../proposal/text.ts");
+      const { linesText, standingLines, withheldLines } = await import("../proposal/text.ts");
       const keys = await administratorsOf(invocation, options.adminKey);
       const info = await governed(invocation, keys, (governance) => governance.reject(id));
       const next =
         "the other administrators see your rejection in kv proposal list; it does not block them, so tell them your reasons";
       await writeOut(
         io,
-        linesText(invocation.format === "json" ? [JSON.stringify(info)] : [...standingLines(info), next]),
+        linesText(
+          invocation.format === "json"
+            ? [JSON.stringify(info)]
+            : [...standingLines(info), next, ...withheldLines(info)],
+        ),
       );
     });
 }
@@ -205,7 +209,9 @@ function exportCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "The signing machine needs only this file, cluster.json and admin.key. It verifies the file against cluster.json.",
+          "The signing machine needs only this file, cluster.json and admin.key. It verifies the file against cluster.json. It shows only\n" +
+          "the names that it can verify: by charter.json next to cluster.json, and by FILE.names, which this command writes if keys were\n" +
+          "named after the founding.",
         json: '{"file","id"}',
         examples: ["kv proposal export 7f3a p.json"],
       }),
@@ -214,15 +220,18 @@ function exportCommand(io: Io): Command {
       const invocation = invocationOf(io, command);
       const { requireReplaceable } = await import("../proposal/file.ts");
       const { linesText, ownCommand } = await import("../proposal/text.ts");
+      const { writeNameProofs } = await import("../proposal/name-proofs.ts");
       requireReplaceable(file);
-      const { id } = await reading(invocation, options, async (governance) => {
+      const { id, proofs } = await reading(invocation, options, async (governance) => {
         const info = await governance.get(word);
-        writeOutput(io, file, await governance.export(info.id));
-        return info;
+        const text = await governance.export(info.id);
+        writeOutput(io, file, text);
+        return { id: info.id, proofs: await writeNameProofs(io, governance, { path: file, text }) };
       });
       const name = outputName(file);
       const lines = [
         `wrote proposal ${id} to ${name}`,
+        ...(proofs === null ? [] : [`wrote the proofs of its names to ${proofs}; keep the two files together`]),
         `on the machine with admin.key and cluster.json, run: kv sign ${shellPath(name)}`,
         `then bring the file back, and run: ${ownCommand(invocation, `proposal import ${shellPath(name)}`)}`,
       ];
@@ -235,9 +244,19 @@ function importCommand(io: Io): Command {
     .description("submit the approvals in a file signed with kv sign; the last one applies the change")
     .argument("<file>", "file that kv proposal export wrote; - for stdin")
     .option(...READER_KEY_OPTION)
-    .option(...FORCE_STOP)
+    .option("--yes", "do not ask for confirmation if the file's names differ from the cluster's")
+    .option("--force", "submit a change that could stop the cluster permanently, or whose review needs --force")
     .addOption(withoutOption())
-    .addHelpText("after", helpTail({ json: AS_SHOW, examples: ["kv proposal import p.json"] }))
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "If the file's names of replicas or administrators differ from the cluster's, its signers may have been misled. The command then\n" +
+          "shows the true review, and submits nothing until you confirm it.",
+        json: AS_SHOW,
+        examples: ["kv proposal import p.json"],
+      }),
+    )
     .action(async (path: string, options: ProposeOptions, command: Command) => {
       const { importProposal } = await import("../proposal/voting.ts");
       await importProposal({ ...invocationOf(io, command), options }, path);

@@ -2,11 +2,19 @@
 
 import { Command } from "commander";
 import { requireAdministrators } from "../../client/admin/statements.ts";
+import { timeText } from "../../client/base/text.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { signWith } from "../../client/signers/signer.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { countersignList, isSignedList, type SignedAddressList } from "../../protocol/membership/address-list.ts";
+import { PROPOSAL_AHEAD_MS_MAX } from "../../protocol/governance/proposal.ts";
+import {
+  type AddressList,
+  countersignList,
+  isSignedList,
+  type SignedAddressList,
+} from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
 import { helpTail } from "../input/globals.ts";
@@ -58,14 +66,28 @@ export function signCommand(io: Io): Command {
     });
 }
 
+/**
+ * A list can only be replaced by one with a higher number, and the numbers end. The successor of the installed list is
+ * exempt, so that a list that was signed with a wrong clock can be corrected.
+ */
+function whyAhead({ view, number }: AddressList, installed: AddressList | null): string | null {
+  if (installed?.view === view && number === installed.number + 1) return null;
+  if (number / 1_000 <= Date.now() + PROPOSAL_AHEAD_MS_MAX) return null;
+  return `it is dated ${timeText(Math.floor(number / 1_000))}, more than 10 minutes ahead; check the clocks, or put the installed list next to the cluster file`;
+}
+
 /** Works without a quorum, because address lists are meant for clusters that have lost theirs. */
 async function signAddresses(command: Signing, path: string, given: SignedAddressList): Promise<void> {
   const { io, globals, cluster, options } = command;
   await followViews(globals, io, cluster);
-  const { chain } = await knownAddresses(cluster);
+  const { chain, list: installed } = await knownAddresses(cluster);
   const view = chain.newest;
   if (given.viewDigest !== view.digest) throw outdated(path);
-  const text = `${listText({ chain, list: given })}for view ${given.view}, number ${given.number}\n`;
+  const ahead = whyAhead(given, installed);
+  if (ahead && !options.dryRun)
+    throw new QuorateError("REFUSED", `this cannot be signed: ${ahead}`, { reason: "NUMBER_AHEAD" });
+  const refusal = ahead ? `cannot be signed: ${ahead}\n` : "";
+  const text = `${listText({ chain, list: given })}for view ${given.view}, number ${given.number}\n${refusal}`;
   const summary = `set the addresses of the replicas of view ${view.id}, as listed above`;
   const deliver = async (list: SignedAddressList): Promise<void> => {
     writeOrderFile(io, path, view.cluster, { type: "addresses", list });

@@ -86,6 +86,9 @@ export interface NextKeys {
   readonly rotationFile: string;
 }
 
+export const KEEP_NEXT_KEYS =
+  "keep this file while a proposal or a signed file names its keys, even an abandoned one: it can be completed until it expires (see kv proposal list) or the view changes";
+
 /**
  * Must run on the replica's machine. Without a node.yaml, the public file goes next to the key.
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT (the keys exist already)
@@ -101,7 +104,9 @@ export function writeNextKeys(nodeFile: string | null, env: Environment): NextKe
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     const why =
-      code === "EEXIST" ? "already exists: these keys were created earlier and are not in use yet" : systemCause(cause);
+      code === "EEXIST"
+        ? `already exists: these keys were created earlier and are not in use yet; ${KEEP_NEXT_KEYS}`
+        : systemCause(cause);
     throw new QuorateError("INVALID_ARGUMENT", `cannot write ${keyFile} ${why}`, { keyFile }, cause);
   }
   const { signKey, boxKey } = identity;

@@ -10,7 +10,8 @@ import {
   readProposalFile,
   withApproval,
 } from "../../client/governance/ballots/proposal-file.ts";
-import { type Review, reviewOf } from "../../client/governance/review/review.ts";
+import { offlineReviewOf, type ProvenName, proofLines } from "../../client/governance/review/offline.ts";
+import type { Review } from "../../client/governance/review/review.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
@@ -22,6 +23,7 @@ import { usageError } from "../terminal/exit.ts";
 import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import type { Command, Invocation } from "./connection.ts";
+import { readProvenNames } from "./name-proofs.ts";
 import { runSequence } from "./sequence.ts";
 import { linesText, screenText } from "./text.ts";
 
@@ -43,30 +45,31 @@ export function requireReplaceable(path: string): void {
 }
 
 /** @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH */
-export async function reviewedFile(
-  { cluster }: Invocation,
-  path: string,
-  bytes: Uint8Array,
-): Promise<{ file: ProposalFile; review: Review }> {
-  const file = readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(cluster) });
-  const { proposal, chain, names } = file;
-  const known = { chain, names, level: null, pending: [], pendingUnread: true, chartered: isChartered(cluster.file) };
-  return {
-    file,
-    review: reviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), namesUnverified: true, ...known }),
-  };
+export async function proposalFileIn({ cluster }: Invocation, path: string, bytes: Uint8Array): Promise<ProposalFile> {
+  return readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(cluster) });
 }
 
-const UNPROVEN =
-  "warning: the names in the file are not verified, so compare the keys; other proposals and later views cannot be checked offline";
+export function reviewOffline(
+  { cluster }: Invocation,
+  { proposal, chain, names: claimed }: ProposalFile,
+  proven: ReadonlyMap<string, ProvenName> = new Map(),
+): Review {
+  const chartered = isChartered(cluster.file);
+  return offlineReviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), chain, chartered, claimed, proven });
+}
+
+const UNKNOWN = "warning: later renamings, later views and other proposals cannot be checked offline";
 const UNCHECKED = "warning: the members' releases cannot be checked offline; kv proposal import checks them";
 const NOT_ASKED = "warning: cannot check offline which members are running; kv proposal show checks this";
 
 export async function signProposalFile(command: Command, path: string, bytes: Uint8Array): Promise<void> {
   const { io, format, options } = command;
-  let { file, review } = await reviewedFile(command, path, bytes);
+  let file = await proposalFileIn(command, path, bytes);
+  const proven = readProvenNames(command, { path, file });
+  const review = reviewOffline(command, file, proven);
   const unknown = [
-    UNPROVEN,
+    ...proofLines(proven),
+    UNKNOWN,
     ...(review.raisesLevelTo === null ? [] : [UNCHECKED]),
     ...(review.steps.some(({ type }) => type === "reconfigure") ? [NOT_ASKED] : []),
   ];

@@ -5,7 +5,7 @@ import type { ProposalInfo, Voter } from "../../client/governance/ballots/propos
 import { isAbridged } from "../../client/governance/review/effects/phrases.ts";
 import { isStandard } from "../../client/governance/review/finding.ts";
 import { type Finding, type Review, reviewLines } from "../../client/governance/review/review.ts";
-import { SHORT_ID_DIGITS } from "../../client/governance/review/rivals.ts";
+import { SHORT_ID_DIGITS, withheldText } from "../../client/governance/review/rivals.ts";
 import { screenLines } from "../../client/governance/review/screen.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
@@ -55,6 +55,19 @@ export function shortId(id: string, others: readonly string[] = []): string {
 
 const votersText = (voters: readonly Voter[]): string => voters.map(({ name, key }) => shownName(name, key)).join(", ");
 
+/** A finished change can raise the threshold or remove an approver. It must not then seem to lack approvals. */
+function isRecounted({ state, approvals, needed }: Pick<ProposalInfo, "state" | "approvals" | "needed">): boolean {
+  return state === "done" && approvals.length < needed;
+}
+
+/** For a proposal that gives a seat to new keys, which must be kept even if nobody wants it any more. */
+export function withheldLines(info: ProposalInfo): string[] {
+  const { notAfterMs, steps, keysToConfirm = [] } = info.review;
+  const changesView = steps.some(({ type }, at) => type === "reconfigure" && info.steps[at]?.state === "waiting");
+  if (!changesView || keysToConfirm.length === 0) return [];
+  return [`even if you abandon it, ${withheldText("it", { notAfterMs, named: "its new keys and replicas" })}`];
+}
+
 export function standingLines({ id, state, reason, approvals, rejections, needed, steps }: ProposalInfo): string[] {
   const begun = state !== "done" && steps.some((step) => step.state === "done");
   const stepLines = steps.map((step, index) => {
@@ -62,7 +75,9 @@ export function standingLines({ id, state, reason, approvals, rejections, needed
   });
   return [
     `proposal ${id} is ${state}${reason === null ? "" : `: ${printableText(reason)}`}`,
-    `${approvals.length} of ${needed} approvals${approvals.length > 0 ? `: ${votersText(approvals)}` : ""}`,
+    isRecounted({ state, approvals, needed })
+      ? `approvals of present administrators: ${votersText(approvals)}`
+      : `${approvals.length} of ${needed} approvals${approvals.length > 0 ? `: ${votersText(approvals)}` : ""}`,
     ...(rejections.length > 0 ? [`rejected by: ${votersText(rejections)}`] : []),
     ...(begun ? stepLines : []),
   ];
@@ -81,12 +96,13 @@ export function nextLines(invocation: Invocation, info: ProposalInfo): string[] 
   if (missing <= 0)
     return [`to submit its steps, any party can run: ${ownCommand(invocation, `proposal finish ${id}`)}`];
   if (review.refusals.length > 0)
-    return [`to warn the others, run: ${ownCommand(invocation, `proposal reject ${id}`)}`];
+    return [`to warn the others, run: ${ownCommand(invocation, `proposal reject ${id}`)}`, ...withheldLines(info)];
   const who = missing === 1 ? "1 more administrator must run" : `${missing} more administrators must run`;
   const force = review.risks.length > 0 ? " --force" : "";
   return [
     `by ${timeText(review.notAfterMs)}, ${who}: kv proposal approve ${id}${force}`,
     `with an offline key: kv proposal export ${id} FILE, then kv sign FILE${force}, then kv proposal import FILE`,
+    ...withheldLines(info),
   ];
 }
 
@@ -107,7 +123,7 @@ export function listText(invocation: Invocation, shown: readonly ProposalInfo[],
     state === "pending" && review.refusals.length > 0 ? "invalid" : state,
     review.title,
     timeText(review.notAfterMs).replace(/:\d\d\.\d+Z$/, "Z"),
-    `${approvals.length} of ${needed}: ${votersText(approvals)}${rejections.length > 0 ? `; rejected by ${votersText(rejections)}` : ""}`,
+    `${isRecounted({ state, approvals, needed }) ? "" : `${approvals.length} of ${needed}: `}${votersText(approvals)}${rejections.length > 0 ? `; rejected by ${votersText(rejections)}` : ""}`,
   ]);
   const table = tableText(["ID", "STATE", "CHANGE", "VALID UNTIL", "APPROVALS"], rows);
   return `${table}to see every step: ${ownCommand(invocation, "proposal show ID")}; to approve: ${ownCommand(invocation, "proposal approve ID")}\n`;

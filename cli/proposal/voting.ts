@@ -2,11 +2,15 @@
 
 import { closed } from "../../client/governance/ballots/finish.ts";
 import { isOpen } from "../../client/governance/ballots/progress.ts";
+import { listMisnamedSeats } from "../../client/governance/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../client/governance/ballots/proposal-info.ts";
 import type { Governance } from "../../client/governance/governance.ts";
+import { reviewOf } from "../../client/governance/review/review.ts";
 import type { ProposedChange } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { Step } from "../../protocol/governance/proposal.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { shownName } from "../../protocol/governance/names.ts";
+import { type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { endsAccess } from "../signers/connecting.ts";
 import { APPROVE } from "../terminal/ask.ts";
@@ -15,7 +19,7 @@ import { writeErr } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { type Command, governed, reading } from "./connection.ts";
-import { reviewedFile, signedFileBytes } from "./file.ts";
+import { proposalFileIn, reviewOffline, signedFileBytes } from "./file.ts";
 import { type Check, type Contact, requireReleases, runSequence, type Signed } from "./sequence.ts";
 import { ownCommand, printStanding, screenText, shortId } from "./text.ts";
 
@@ -96,15 +100,24 @@ export function finishProposal(command: Command, id: string): Promise<void> {
 
 export async function importProposal(command: Command, path: string): Promise<void> {
   const bytes = signedFileBytes(path);
-  const { file, review } = await reviewedFile(command, path, bytes);
+  const file = await proposalFileIn(command, path, bytes);
+  const { raisesLevelTo } = reviewOffline(command, file);
   const { steps } = file.proposal;
   await reading(command, command.options, async (connection, identity) => {
     const contact = { connection, identity };
-    // The file has only the names that its steps mention, and so may lack that of this client.
-    const names = await connection.names().catch(() => file.names);
+    const names = await connection.names();
+    const misnamed = listMisnamedSeats(nodeCrypto, file, { view: connection.view, names });
     await runSequence(command, {
       contact,
-      review: () => ({ steps, names, raisesLevelTo: review.raisesLevelTo, asks: false }),
+      async review() {
+        if (misnamed.length === 0) return { steps, names, raisesLevelTo, asks: false };
+        const review = reviewOf(file.proposal, await connection.reviewContext({ steps: statementsOf(file.proposal) }));
+        const seats = misnamed.map((key) => shownName(names.get(key), key)).join(", ");
+        const warning = `warning: the file has other names than the cluster for ${seats}, so its signers may have been misled; this is the true review`;
+        const text = screenText(command, review, { above: [warning, `proposal ${review.id}`] });
+        const otherwise = "if every signer of the file agrees with this review, add --yes";
+        return { text, review, steps, names, asks: true, question: "submit the approvals in the file?", otherwise };
+      },
       sign: async () =>
         finishIfApproved(command, contact, await connection.import(bytes, { name: path, finish: false }), {
           steps,

@@ -4,6 +4,7 @@ import { nextNumber } from "../../client/admin/statements.ts";
 import { knownView } from "../../client/files/known-cluster.ts";
 import type { SurveyedContext } from "../../client/governance/ballots/survey.ts";
 import { OLDER_RELEASE } from "../../client/governance/reads/equal-answers.ts";
+import { STILL_COMPLETABLE } from "../../client/governance/review/finding.ts";
 import { type Finding, type Review, type ReviewContext, reviewOf } from "../../client/governance/review/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
@@ -12,6 +13,8 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { writeErr } from "../terminal/io.ts";
 import { type Command, reading } from "./connection.ts";
 import { warningsText } from "./text.ts";
+
+const OF_RIVALS = ["VOIDS", "UNDONE_BY", "COMPLETES", STILL_COMPLETABLE];
 
 /** The context for steps that are built offline. Steps for the founding level are valid at every level. */
 export const NO_CONTEXT = { level: FOUNDING_LEVEL, names: new Map(), clients: { open: false, clients: [] } };
@@ -51,7 +54,7 @@ export async function warnOfVoiding(command: Command, stepsIn: (view: View) => r
   if (signOnly !== undefined || threshold === 1 || (adminKey?.length ?? 1) < threshold) return;
   const context = await contextIfTold(command);
   const warnings = context ? reviewOfSteps(stepsIn(context.chain.newest), context).warnings : [];
-  writeErr(command.io, warningsText(warnings.filter(({ code }) => ["VOIDS", "UNDONE_BY", "COMPLETES"].includes(code))));
+  writeErr(command.io, warningsText(warnings.filter(({ code }) => OF_RIVALS.includes(code))));
 }
 
 /** Whether the steps put a party above its quota, or shorten the history. */

@@ -92,7 +92,11 @@ export async function absenceWarnings(
       unchecked.set(placed.id, placed);
       absent.delete(placed.id);
     }
-    if (change.type === "rotateKey" && (await hasLostNextKey(sources, now, change))) absent.set(change.id, KEYLESS);
+    if (change.type === "rotateKey" && (await hasLostNextKey(sources, now, change))) {
+      // Without a READY, `kv` waits for one. Only a party that has kept an earlier READY can make the change.
+      if (awaitsReady(change)) notes.push(keyLost(change.id));
+      else absent.set(change.id, KEYLESS);
+    }
     // The proposer controls these addresses, so before the approval they are contacted only if they could change the
     // result.
     const isNeeded = absentIn(view, absent).length + unchecked.size > view.f;
@@ -106,7 +110,7 @@ export async function absenceWarnings(
     if (absentIn(view, absent).length <= view.f) continue;
     const strands = countLostJournals({ now, view }, absent) > view.f;
     const stop = { code: STOPS_CLUSTER, text: stopText(view, absent, moved, strands) };
-    return strands ? [stop, STRANDS] : [stop];
+    return [stop, ...(strands ? [STRANDS] : []), ...notes.filter(({ code }) => code === NEXT_KEY_LOST)];
   }
   const { length } = absentIn(last, absent);
   if (length === 0) return notes;
@@ -125,16 +129,21 @@ const KEYLESS: Absence = {
   keyless: true,
 };
 
-/**
- * The READY in a `--sign-only` file can outlive the key that signed it. Releases up to 0.5.0 do not report that key.
- */
+const NEXT_KEY_LOST = "NEXT_KEY_LOST";
+
+function keyLost(id: ReplicaId): Finding {
+  const text = `replica ${id} no longer has the new key, so it could never vote again if a withheld approval completes this proposal; restore the key, or void the proposal with another change of the view, such as a new rotation`;
+  return { code: NEXT_KEY_LOST, text };
+}
+
+/** A READY can outlive the key that signed it. Releases up to 0.5.0 do not report that key. */
 async function hasLostNextKey(
   sources: AbsenceSources,
   now: View,
   change: Extract<Change, { type: "rotateKey" }>,
 ): Promise<boolean> {
   const member = memberOf(now, change.id);
-  if (!member || awaitsReady(change)) return false;
+  if (!member) return false;
   const answer = await sources.members.ask(member, statusRequestOf(sources));
   const status = answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
   return status?.nextKey !== undefined && status.view <= now.id && status.nextKey !== hex(change.signKey);

@@ -52,7 +52,7 @@ import { idPrefix, Tallies, type Tally } from "./ballots/tally.ts";
 import { APPROVE, checkChange, FINISH, IMPORT, LOG, PROPOSE } from "./governance-options.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import { readUsageWarnings } from "./reads/read-present.ts";
-import { GovernanceReads, type LogOptions } from "./reads/reads.ts";
+import { GovernanceReads, type LogEntry, type LogOptions } from "./reads/reads.ts";
 import type { Finding } from "./review/finding.ts";
 import { type Review, requireApprovable, reviewOf } from "./review/review.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
@@ -295,6 +295,11 @@ export class Governance implements AsyncDisposable {
       const context = { crypto: this.#parts.crypto, chain: this.known.chain, names };
       return { ...page, entries: page.entries.map((entry) => loggedChange(context, entry)) };
     });
+  }
+
+  /** @internal The whole log as it was signed, newest first. */
+  record(): Promise<readonly LogEntry[]> {
+    return this.#call({}, async (wait) => (await this.#reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER })).entries);
   }
 
   /**

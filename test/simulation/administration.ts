@@ -86,6 +86,11 @@ export class Administrator {
 
   /** Sends it to every running replica, as its client would. */
   order(change: Change, signer = this.#identity): void {
+    this.sign(change, signer)();
+  }
+
+  /** Signs it for the present view. The result sends it, however much later. */
+  sign(change: Change, signer = this.#identity): () => void {
     const { crypto, decided } = this.#world;
     const { view } = this;
     const made = changedView(crypto, view, { change, instance: decided + 1 });
@@ -94,9 +99,10 @@ export class Administrator {
     const attached = this.#world.level >= LEVEL_6 && view.id % 2 === 0 ? readyOf(change) : null;
     const signedChange = attached && "ready" in change ? { ...change, ready: null } : change;
     const body = encodeReconfiguration({ expected: view.digest, resulting: made.view.digest, change: signedChange });
-    this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer, {
-      ready: attached,
-    });
+    return () =>
+      this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer, {
+        ready: attached,
+      });
   }
 
   invitationFor(member: Member): Uint8Array {

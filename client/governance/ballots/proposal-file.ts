@@ -28,7 +28,8 @@ import { firstIssue, keySchema } from "../../../protocol/membership/cluster.ts";
 import { decodeChain, encodeChain, type ViewChain } from "../../../protocol/membership/view-chain.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { type AdministratorKey, signWith } from "../../signers/signer.ts";
-import { administers } from "../review/parties.ts";
+import { namesGivenBy } from "../review/access.ts";
+import { administers, type NamedView, seatKeysOf } from "../review/parties.ts";
 import { Tallies, type Tally } from "./tally.ts";
 
 /** Enough for the largest proposal with every administrator's approval, in UTF-16. */
@@ -70,6 +71,27 @@ export interface ProposalFile {
   readonly names: ReadonlyMap<string, string>;
 }
 
+/** The seats, and the keys that the steps concern, in hex. */
+export function namedKeysOf(
+  crypto: Crypto,
+  { chain, proposal }: Pick<ProposalFile, "chain" | "proposal">,
+): Set<string> {
+  const subjects = proposal.steps.map((step) => hex(subjectOf(crypto, step).slice(1)));
+  return new Set([...seatKeysOf(chain.newest), ...subjects]);
+}
+
+/**
+ * The seats of `view` whose name in the file is not the true one. The file may lack a name that one of its own steps
+ * has given since.
+ */
+export function listMisnamedSeats(crypto: Crypto, file: ProposalFile, { view, names }: NamedView): string[] {
+  const given = namesGivenBy(crypto, file.proposal.steps);
+  const isTrue = (key: string): boolean =>
+    file.names.get(key) === names.get(key) ||
+    (!file.names.has(key) && given.get(key) === names.get(key) && names.has(key));
+  return seatKeysOf(view).filter((key) => !isTrue(key));
+}
+
 /** Keeps only the names that a review of the proposal shows. */
 export function proposalFileOf(
   crypto: Crypto,
@@ -77,9 +99,7 @@ export function proposalFileOf(
   known: Pick<ProposalFile, "chain" | "names">,
 ): ProposalFile {
   const { chain, names } = known;
-  const { members, administrators } = chain.newest;
-  const subjects = tally.proposal.steps.map((step) => subjectOf(crypto, step).slice(1));
-  const shown = new Set([...members.map(({ signKey }) => signKey), ...administrators, ...subjects].map(hex));
+  const shown = namedKeysOf(crypto, { chain, proposal: tally.proposal });
   const own = new Map([...names].filter(([key]) => shown.has(key)));
   const { id, proposal, approvals, rejections } = tally;
   return withBallots({ id: hex(id), proposal, chain, names: own }, [...approvals, ...rejections]);
@@ -90,16 +110,19 @@ function withBallots(file: Pick<ProposalFile, "id" | "proposal" | "chain" | "nam
   return { ...file, ballots, approvers };
 }
 
+export function hexLines(bytes: Uint8Array): string[] {
+  return hex(bytes).match(LINE) ?? [];
+}
+
 export function proposalFileText({ id, chain, ballots, names }: ProposalFile): string {
-  const linesOf = (bytes: Uint8Array): string[] => hex(bytes).match(LINE) ?? [];
   const file: z.infer<typeof schema> = {
     format: 1,
     type: "proposal",
     clusterId: hex(chain.genesis.cluster),
     id,
     names: Object.fromEntries(names),
-    ballots: ballots.map((ballot) => linesOf(encodeBallot(ballot))),
-    views: linesOf(encodeChain(chain)),
+    ballots: ballots.map((ballot) => hexLines(encodeBallot(ballot))),
+    views: hexLines(encodeChain(chain)),
   };
   return `${JSON.stringify(file, null, 1)}\n`;
 }

@@ -3,6 +3,7 @@
 import { hex } from "../../../protocol/base/bytes.ts";
 import type { Ballot } from "../../../protocol/governance/ballot.ts";
 import { type Proposal, type Step, statementsOf } from "../../../protocol/governance/proposal.ts";
+import type { Statement } from "../../../protocol/ordering/administration.ts";
 import { timeText } from "../../base/text.ts";
 import type { Session, WaitOptions } from "../../session/session.ts";
 import { type AbsenceSources, warningsBefore } from "../absence.ts";
@@ -97,13 +98,19 @@ export class Survey {
 
   /**
    * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it
-   * is slow, since with replicas of earlier releases a party can delay it.
+   * is slow, since with replicas of earlier releases a party can delay it. Steps without a number are new.
    */
-  async look(steps: readonly Step[], wait: WaitOptions, { required = false } = {}): Promise<void> {
+  async look(
+    steps: readonly (Step & { readonly number?: number })[],
+    wait: WaitOptions,
+    { required = false } = {},
+  ): Promise<void> {
     const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, READ_TIMEOUT_MS);
+    const { clusterMs } = this.#sources.session;
+    const ageMs = Math.max(0, ...steps.map(({ number = Infinity }) => clusterMs - number / 1_000));
     this.present = await readPresent(
       this.#sources,
-      { steps, level: this.level, names: this.names },
+      { steps, level: this.level, names: this.names, ageMs },
       { ...wait, timeoutMs },
     ).catch((error: unknown) => {
       if (required) throw error;
@@ -116,8 +123,8 @@ export class Survey {
     return this.#steps.get(id) ?? [];
   }
 
-  remainingSteps(tally: Tally): Step[] {
-    return tally.proposal.steps.filter((_, at) => this.stepsOf(tally)[at]?.state !== "done");
+  remainingSteps(tally: Tally): Statement[] {
+    return statementsOf(tally.proposal).filter((_, at) => this.stepsOf(tally)[at]?.state !== "done");
   }
 
   /** `rivals: false` skips the slow comparison with all other proposals. */

@@ -7,9 +7,12 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX, type Step } from "../../../protocol/governance/proposal.ts";
 import { removalIn } from "../../../protocol/governance/record.ts";
 import { HOLDERS_MAX } from "../../../protocol/governance/usage-read.ts";
+import { reachedView } from "../../../protocol/membership/address-list.ts";
 import type { Retention } from "../../../protocol/ordering/settings.ts";
+import type { Member } from "../../../protocol/ordering/view.ts";
 import type { CallOptions } from "../../base/kv-types.ts";
 import { credibleMaximum } from "../../requests/quorum.ts";
+import { STATUS, statusIn } from "../absence.ts";
 import { namedClientsIn } from "../review/access.ts";
 import type { AccessState } from "../review/access-state.ts";
 import { transitionOf } from "../review/after-steps.ts";
@@ -46,10 +49,16 @@ export function asUnknown(error: unknown): null {
   throw error;
 }
 
+interface Question extends Pick<AccessState, "level" | "names"> {
+  readonly steps: readonly Step[];
+  /** How long ago the steps were made; 0 by default. */
+  readonly ageMs?: number;
+}
+
 /** Undefined if no step concerns keys, clients or the history. */
 export async function readPresent(
   sources: PresentSources,
-  { steps, level, names }: Pick<AccessState, "level" | "names"> & { readonly steps: readonly Step[] },
+  { steps, level, names, ageMs = 0 }: Question,
   wait: CallOptions,
 ): Promise<Present | undefined> {
   if (!steps.some(concernsAccess) && !steps.some(concernsHistory)) return undefined;
@@ -64,17 +73,28 @@ export async function readPresent(
   const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
   const mayRevoke = steps.some(({ type }) => type === "name") && access.clients.some(({ id }) => named.includes(id));
-  const [page, usage, history, log] = await Promise.all([
+  const granted = access.open
+    ? []
+    : namedClientsIn(
+        crypto,
+        steps.filter(({ type }) => type === "grant"),
+      );
+  const addsClient = granted.some((key) => !access.clients.some(({ id, state }) => id === key && state !== "revoked"));
+  const mayBeBarred = granted.length > 0 && level >= SINCE.partyAccess;
+  const logAgeMs = mayRevoke ? REMOVAL_AGE_MS_MAX : Math.min(ageMs + PROPOSAL_AHEAD_MS_MAX, REMOVAL_AGE_MS_MAX);
+  const [page, usage, history, log, maxClients] = await Promise.all([
     isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
     concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
     steps.some(concernsHistory) ? readHistory(sources) : undefined,
-    mayRevoke ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, REMOVAL_AGE_MS_MAX) : undefined,
+    mayRevoke || mayBeBarred ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, logAgeMs) : undefined,
+    addsClient ? readClientLimit(sources) : undefined,
   ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
   return {
     ...access,
     usage,
     history,
+    maxClients,
     removals: log?.entries.flatMap((entry) => removalIn(entry) ?? []),
     rulePrefixes: page?.rules.map(latin1) ?? [],
     of: (range) => found.get(idOf(range)),
@@ -121,6 +141,19 @@ export async function readHistory(sources: OlderSources): Promise<PresentHistory
     oldest: median(all.map(({ oldest }) => Number(oldest))),
     most: { seconds: limit("seconds"), changes: limit("changes"), bytes: limit("bytes") },
   };
+}
+
+/** The median of the first quorum that reports it, so that a dead member delays no grant; null without a quorum. */
+function readClientLimit({ known, members }: OlderSources): Promise<number | null> {
+  const view = reachedView(known());
+  const limits: number[] = [];
+  return new Promise((resolve, reject) => {
+    const ask = async (member: Member): Promise<void> => {
+      const most = statusIn(await members.ask(member, STATUS))?.clients?.most;
+      if (most !== undefined && limits.push(most) >= view.quorum) resolve(median(limits));
+    };
+    Promise.all(view.members.map(ask)).then(() => resolve(null), reject);
+  });
 }
 
 /** For steps that get no review. @throws QuorateError the errors of `equalAnswer` */

@@ -24,3 +24,6 @@ export const STRANDS_CLUSTER = "STRANDS_CLUSTER";
 
 /** One party could approve changes alone afterwards. */
 export const SOLE_CONTROL = "SOLE_CONTROL";
+
+/** Another proposal names keys or a replica that must be kept while it can be completed. */
+export const STILL_COMPLETABLE = "STILL_COMPLETABLE";

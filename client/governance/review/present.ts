@@ -31,7 +31,9 @@ export interface Present extends Access, Contents {
   readonly usage?: ClusterUsage | null | undefined;
   /** Likewise. */
   readonly history?: PresentHistory | null | undefined;
-  /** Newest first. Undefined unless a step names an existing client. */
+  /** Undefined unless a step grants rights to a new client; null if it could not be read. */
+  readonly maxClients?: number | null | undefined;
+  /** Newest first. Undefined unless a step grants rights, or names an existing client. */
   readonly removals?: readonly Removal[] | undefined;
 }
 

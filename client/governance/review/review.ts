@@ -48,6 +48,7 @@ import {
 } from "./parties.ts";
 import { planOf, reconfigurationsIn, skippedIdNotes } from "./plan.ts";
 import { concernsAccess, operationsIn, reachesPolicyOrOffers } from "./present.ts";
+import { refusedGrants } from "./refused-grants.ts";
 import { type PendingProposal, proposalText, rivalries } from "./rivals.ts";
 import { titleOf } from "./shape-words.ts";
 import { type Shape, shapeOf } from "./standard.ts";
@@ -94,8 +95,10 @@ export interface Review {
 
 export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly names: ReadonlyMap<string, string>;
-  /** True if the names come from a file, which its sender can edit. */
-  readonly namesUnverified?: boolean;
+  /** True if the names are only those that were proven at some date, so that any may be missing or outdated. */
+  readonly isOffline?: boolean;
+  /** The shape of steps that cannot be recognized by these names. */
+  readonly assumedShape?: Shape | undefined;
   readonly nowMs: number;
   /** The level in force; null without a connection. */
   readonly level: number | null;
@@ -115,7 +118,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const dryRun = new DryRun(context);
   const done = context.pending.find((each) => each.id === id)?.done ?? [];
   for (const [at, step] of proposal.steps.entries()) dryRun.take(step, done[at]);
-  const recognized = shapeOf(context, proposal.steps);
+  const recognized = context.assumedShape ?? shapeOf(context, proposal.steps);
   const shape = "type" in recognized ? recognized : null;
   const title = titleOf(shape, chain.newest, dryRun);
   // The successor in a change of parties has no comparison on purpose.
@@ -123,8 +126,8 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
     step.type === "apply" && shape?.type !== "single" ? { ...step, warnings: [] } : step,
   );
   const pending = context.pending.filter((other) => other.id !== id);
-  // A false name can make a membership change look non-standard. That must not remove its keys and warnings.
-  const mayBeStandard = context.namesUnverified && dryRun.later.length > 0 && dryRun.refusals.length === 0;
+  // An outdated name can make a membership change look non-standard. That must not remove its keys and warnings.
+  const mayBeStandard = context.isOffline && dryRun.later.length > 0 && dryRun.refusals.length === 0;
   const explained: Explanation =
     shape || mayBeStandard
       ? explain(proposal, { ...context, pending }, { shape: shape ?? { type: "member" }, dryRun, described: steps })
@@ -162,7 +165,7 @@ function explain(
   { shape, dryRun, described }: { shape: Shape; dryRun: DryRun; described: readonly Description[] },
 ): Explanation {
   const { crypto, chain, level, present, pending: others, names, namesUnread } = context;
-  const unread = namesUnread ? [NAMES_UNKNOWN] : [];
+  const unread = namesUnread && !context.isOffline ? [NAMES_UNKNOWN] : [];
   const before = { view: chain.newest, names, namesUnread };
   // Execution can stop after any step, so check every intermediate view.
   const stages = (dryRun.later.length > 0 ? dryRun.later : [dryRun.view]).map((view) => ({
@@ -174,7 +177,7 @@ function explain(
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
   const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
-  const shown = context.namesUnverified ? withoutCancellingNames(crypto, proposed) : proposed;
+  const shown = context.isOffline ? withoutCancellingNames(crypto, proposed) : proposed;
   const { effects, warnings } = effectsOf(crypto, shown, dryRun.remaining);
   const parties = [before, dryRun].flatMap((each) => administeringParties(each.view, each.names));
   const found: Explanation = {
@@ -190,6 +193,7 @@ function explain(
     ],
     warnings: [
       ...unread,
+      ...refusedGrants(crypto, proposal, { remaining: dryRun.remaining, present, nowMs: context.nowMs }),
       ...warnings,
       ...starFindings(proposal.steps),
       ...atAnyStage("NEW_KEYS", newKeys),
@@ -204,13 +208,13 @@ function explain(
       ...rivalries(crypto, { proposal, others, level, before: before.view, later: dryRun.later }),
     ],
   };
-  if (!context.namesUnverified) return found;
+  if (!context.isOffline) return found;
   const said = new Set([...found.risks, ...found.warnings].map(({ text }) => text));
   const certain = warnWithoutNames(crypto, proposed).filter(({ text }) => !said.has(text));
   return { ...found, warnings: [...certain, ...found.warnings] };
 }
 
-/** A false claim that a key belongs to its new party already must not hide the step that gives it. */
+/** An outdated proof that a key belongs to its new party must not hide the step that gives it. */
 function withoutCancellingNames<T extends Reviewed>(crypto: Crypto, proposed: T): T {
   const names = new Map(proposed.before.names);
   for (const [key, name] of namesGivenBy(crypto, proposed.steps))

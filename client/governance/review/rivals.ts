@@ -2,11 +2,14 @@
 
 import { SINCE } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { shownName } from "../../../protocol/governance/names.ts";
 import { type Proposal, statementsOf } from "../../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../../protocol/governance/record.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
-import type { Finding } from "./finding.ts";
+import { timeText } from "../../base/text.ts";
+import { type Finding, STILL_COMPLETABLE } from "./finding.ts";
 import { administers } from "./parties.ts";
+import { reconfigurationsIn } from "./plan.ts";
 
 export interface PendingProposal {
   /** The proposal's id, in hex. */
@@ -47,7 +50,10 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     const which = proposalText(other);
     const found: Finding[] = [];
     if (changesView(proposal) && changesView(other.proposal)) {
-      found.push({ code: "VOIDS", text: `it voids ${which}, which also changes the view` });
+      found.push(
+        { code: "VOIDS", text: `it voids ${which}, which also changes the view` },
+        ...outlivingKeys(other, before),
+      );
     } else if (voids) {
       const why = global
         ? "below level 6, a change voids all earlier ones"
@@ -64,6 +70,27 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     }
     return found.filter(({ code }) => code !== "VOIDS" || !other.isVoid);
   });
+}
+
+/**
+ * A change that replaces another one voids it only when it is made. Until then, the keys that the other one names must
+ * not be given up (protocol section 11, "Abandoned proposals").
+ */
+function outlivingKeys(other: PendingProposal, view: View): Finding[] {
+  const changes = reconfigurationsIn(other.proposal.steps.filter((_, at) => !other.done?.[at]));
+  if (changes[0]?.expected !== view.digest) return [];
+  const named = changes.flatMap(({ change }) => {
+    if ("member" in change) return `the new replica ${change.member.id}`;
+    if (change.type === "rotateKey") return `the new key ${shownName(null, change.signKey)} of replica ${change.id}`;
+    const joining = change.type === "administrators" ? change.keys.filter((key) => !administers(view, key)) : [];
+    return joining.map((key) => `the new administrator key ${shownName(null, key)}`);
+  });
+  const text = withheldText(proposalText(other), { notAfterMs: other.proposal.notAfterMs, named: named.join(", ") });
+  return named.length === 0 ? [] : [{ code: STILL_COMPLETABLE, text }];
+}
+
+export function withheldText(which: string, { notAfterMs, named }: { notAfterMs: number; named: string }): string {
+  return `a withheld approval can complete ${which} until ${timeText(notAfterMs)}, unless another change of the view is made first; until then keep ${named}, because a seat whose key or replica is lost counts as faulty`;
 }
 
 /** The steps that consume a statement number: all but invitations and membership changes. */

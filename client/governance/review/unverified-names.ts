@@ -1,5 +1,5 @@
 /**
- * The warnings of an offline review that no name in a proposal file can remove (protocol section 11, "The screen").
+ * The warnings of an offline review that no missing or outdated name can remove (protocol section 11, "The screen").
  * They follow from the proven views and the signed steps alone.
  */
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -12,7 +12,7 @@ import { concentrations, listNewSeats, seatsOf } from "./parties.ts";
 /** Stands for the findings that need the true names of the present seats. */
 const HOLDERS_UNKNOWN: Finding = {
   code: "HOLDERS_UNKNOWN",
-  text: "if the file's names are false, a party could gain extra keys or sole control, lose its place or data, or leave and keep its rights; compare with kv proposal show",
+  text: "with unproven names, a party could gain extra keys or sole control, lose its place or data, or leave and keep its rights; compare with kv proposal show",
 };
 
 export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] {
@@ -37,7 +37,7 @@ export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] 
     ...unnamed.map((text) => ({ code: "UNNAMED_KEY", text })),
     ...concentrations(before, after).map((text) => ({ code: "PARTY_POWER", text })),
     ...accessWarnings(crypto, { ...proposed, before, after }).map((text) => ({ code: "PARTY_ACCESS", text })),
-    ...(shiftsPower ? [HOLDERS_UNKNOWN] : []),
+    ...(shiftsPower && proposed.before.namesUnread ? [HOLDERS_UNKNOWN] : []),
     ...soleControl(before, after),
   ];
 }

@@ -1,6 +1,11 @@
 /** What `kv` learns from a simulated machine. The replica's own code decides what it reports. */
 import type { AbsenceSources } from "../../../client/governance/absence.ts";
+import { STILL_COMPLETABLE } from "../../../client/governance/review/finding.ts";
+import { reviewOf } from "../../../client/governance/review/review.ts";
+import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
+import type { Proposal } from "../../../protocol/governance/proposal.ts";
+import type { Change } from "../../../protocol/membership/reconfiguration.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";
 import { stateOf } from "../../../server/health/replica-state.ts";
 import { Health, type HealthParts } from "../../../server/health/status.ts";
@@ -64,4 +69,24 @@ export function sourcesIn(world: World): AbsenceSources {
     members: { ask },
     known: () => ({ chain: world.chain, list: null }),
   };
+}
+
+/** Whether the review of a change tells its proposer to keep what a pending one names. */
+export function warnsOfAbandoned(world: World, changes: Record<"abandoned" | "replacement", Change>): boolean {
+  const { crypto, chain, view, level } = world;
+  const known = { level, names: new Map<string, string>() };
+  const proposalOf = (change: Change): Proposal => {
+    const steps = stepsOf(crypto, change as ProposedChange, { ...known, view, clients: { open: true, clients: [] } });
+    return { number: 0, notAfterMs: 1, note: "", dropsOldClients: true, steps };
+  };
+  const pending = [{ id: "", proposal: proposalOf(changes.abandoned), approvers: [] }];
+  const review = reviewOf(proposalOf(changes.replacement), {
+    ...known,
+    crypto,
+    chain,
+    nowMs: 0,
+    chartered: true,
+    pending,
+  });
+  return review.warnings.some(({ code }) => code === STILL_COMPLETABLE);
 }

@@ -1,7 +1,8 @@
 /**
  * One run of the search for stranded clusters (protocol section 7, "No accepted change strands the cluster"). An
  * operator makes random changes as `kv` does, without `--force`. A client writes all the time. After each change, the
- * members that `kv` named are started, and the cluster must serve.
+ * members that `kv` named are started, and the cluster must serve. At the end, a party may withhold its approval
+ * of a proposal that the operator abandons, and send it later.
  */
 import { absenceWarnings } from "../../../client/governance/absence.ts";
 import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../../client/governance/review/finding.ts";
@@ -20,7 +21,7 @@ import { type Random, seeded } from "../random.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { Clients } from "./clients.ts";
-import { answersReady, sourcesIn } from "./reports.ts";
+import { answersReady, sourcesIn, warnsOfAbandoned } from "./reports.ts";
 import { Trouble } from "./trouble.ts";
 
 export interface Task {
@@ -127,6 +128,52 @@ export class MembersRun {
     await this.#requireService();
     const { acknowledged } = this.#clients;
     await this.#await("the steady writer", () => this.#clients.acknowledged > acknowledged);
+    if (random.chance(0.5)) await this.#abandon();
+  }
+
+  /**
+   * The operator replaces a proposal, and gives up the key or the replica that it names as soon as `kv` allows. A party
+   * has kept the last approval and the READY. It sends them before or after the replacement, and then stops its
+   * replica.
+   */
+  async #abandon(): Promise<void> {
+    const [world, random, trouble, administrator] = [this.#world, this.#random, this.#trouble, this.#administrator];
+    const { view } = world;
+    await this.#await("the recovery of all members", () => trouble.spare === view.f);
+    const { id } = random.pick(view.members);
+    const joins = view.idsBelow < world.machines.length && random.chance(0.5);
+    const machine = this.#machine(joins ? view.idsBelow : id);
+    const planned: Change = joins
+      ? { type: "replace", id, member: joiner(machine.self), ready: null }
+      : administrator.rotating(id, view.id + CHANGES);
+    const change = await this.#complete(planned);
+    // Like any absent joiner, one that was emptied since its READY can stop the cluster. Only `kv` checks that.
+    const absence = await absenceWarnings(sourcesIn(world), [{ expected: view.digest, change }], { signed: true });
+    if (absence.length > 0) return;
+    const send = administrator.sign(change);
+    const replacement = administrator.rotating(id, view.id + CHANGES + 1);
+    const keeps = warnsOfAbandoned(world, { abandoned: change, replacement });
+    this.#note(`the operator abandons a ${change.type} of ${id}, and is ${keeps ? "" : "not "}warned`);
+    if (random.chance(0.3)) {
+      await this.#order(replacement);
+      if (joins) trouble.giveUp(machine);
+      this.#note("a party sends the void change");
+      send();
+      await this.#requireService();
+      if (world.view.id > view.id + 1) throw new Violation("views", "a change of an earlier view was executed");
+      return;
+    }
+    this.#note("a party completes it");
+    await this.#await("the withheld change", (polls) => {
+      if (world.view.id === view.id && polls % 8 === 0) send();
+      return world.view.id > view.id;
+    });
+    // A lost key is missed only from the new view on.
+    if (!keeps) trouble.giveUp(machine);
+    await this.#requireService();
+    const others = trouble.members.filter((each) => each !== machine);
+    for (const faulty of others.slice(0, view.f)) trouble.giveUp(faulty);
+    await this.#requireService();
   }
 
   #drawChanges(): PlannedChange[] {

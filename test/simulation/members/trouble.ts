@@ -12,6 +12,8 @@ export class Trouble {
   readonly down = new Set<Machine>();
   readonly #world: World;
   readonly #note: (text: string) => void;
+  /** Machines that never return, because their operator has given up the replica or its key. */
+  readonly #givenUp = new Set<Machine>();
   /** Machines that have lost data, until they vote in the newest view. */
   readonly #recovering = new Set<Machine>();
 
@@ -53,8 +55,13 @@ export class Trouble {
     this.down.add(machine);
   }
 
+  giveUp(machine: Machine): void {
+    this.switchOff(machine);
+    this.#givenUp.add(machine);
+  }
+
   switchOn(machine: Machine): void {
-    if (!this.down.delete(machine)) return;
+    if (this.#givenUp.has(machine) || !this.down.delete(machine)) return;
     this.#note(`${machine.name} is switched on`);
     machine.start();
   }

@@ -1,5 +1,6 @@
 /** Warnings about unavailable members before a view change. */
 import { describe, expect, test } from "vitest";
+import { withheldLines } from "../../../cli/proposal/text.ts";
 import { explainStop, missingQuorum } from "../../../client/admin/serving.ts";
 import { absenceWarnings } from "../../../client/governance/absence.ts";
 import { Survey } from "../../../client/governance/ballots/survey.ts";
@@ -93,6 +94,11 @@ describe("warnings about a membership change while one replica is unavailable", 
     parties.liars.set(3, DOWN);
     const found = await absenceWarnings(parties.client(), [{ expected: parties.view.digest, change }]);
     expect(found.at(-1)?.code).toBe(code);
+  });
+
+  test("say that a proposal names a lost key, although kv would wait for its READY", async () => {
+    const rotating = (parties: Parties) => parties.keys.rotating(parties.view, 3) as ProposedChange;
+    expect(await warning(rotating, reporting({ nextKey: null }))).toMatch(/^NEXT_KEY_LOST: .*withheld approval/);
   });
 
   test("are omitted if that replica itself is being replaced, or if it is running after all", async () => {
@@ -220,4 +226,23 @@ test.each([
   const changes = reconfigurationsIn(parties.steps(withoutFaults()));
   await absenceWarnings({ ...parts, members: { ask }, statusTimeoutMs }, changes);
   expect([...waits]).toEqual([expectedMs]);
+});
+
+test.each<[string, (parties: Parties) => ProposedChange]>([
+  ["of replica 3", (parties) => parties.keys.rotating(parties.view, 3) as ProposedChange],
+  ["the new replica 4", replacing(3)],
+  [
+    "the new administrator key",
+    ({ view, keys }) => ({ type: "administrators", keys: [...view.administrators, keys.newMember(9).signKey] }),
+  ],
+])("a change that replaces a proposal says how long to keep what that names: %s", async (named, change) => {
+  const parties = new Parties();
+  const first = await parties.approved(parties.proposal(change(parties)), [0, 1]);
+  const second = await parties.approved(parties.proposal(moving(2, { host: "elsewhere" })(parties)), [0, 1, 2]);
+  const found = (await parties.info(second)).review.warnings.find(({ code }) => code === "STILL_COMPLETABLE");
+  const until = `until ${new Date(first.notAfterMs).toISOString()}, unless another change of the view`;
+  expect(found?.text).toMatch(new RegExp(`${until}.*keep .*${named}`));
+  expect(withheldLines(await parties.info(first)).join()).toContain(until);
+  await parties.finish(second);
+  expect(withheldLines(await parties.info(first))).toEqual([]);
 });

@@ -5,16 +5,20 @@ import type { Command } from "commander";
 import { beforeEach, describe, expect, test } from "vitest";
 import { buildProgram } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
-import { shortId } from "../../../../cli/proposal/text.ts";
+import { shortId, standingLines } from "../../../../cli/proposal/text.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
+import { nameProofsText } from "../../../../client/governance/ballots/name-proofs.ts";
 import { proposalFileText, withApproval } from "../../../../client/governance/ballots/proposal-file.ts";
+import type { ProposalInfo } from "../../../../client/governance/ballots/proposal-info.ts";
 import { type ProposedChange, stepsOf } from "../../../../client/governance/steps.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { type Identity, keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { type Proposal, proposalId } from "../../../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
+import { signStatement } from "../../../../protocol/ordering/administration.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { folderPerTest, kv as run, testIo } from "../streams.ts";
 
@@ -142,13 +146,12 @@ test("kv proposal export refuses to overwrite a key file", async () => {
 });
 
 describe("kv sign on an exported proposal for an administrative change", () => {
-  test("shows the proposal, marks the party names in it as unverified, and signs only after confirmation", async () => {
+  test("shows the proposal, warns that the party names in it are unproven, and signs only after confirmation", async () => {
     const text = await exported(undefined, { note: "\u001b[2J" });
     writeFileSync(file, text);
     const shown = await kv("sign", file, "--dry-run", "--steps");
-    expect(shown.out).toMatch(
-      /says: "\\u\{1b\}\[2J"\nstep 1: allow at most 9 clients\n[\s\S]*the names in the file are not verified/,
-    );
+    expect(shown.out).toMatch(/says: "\\u\{1b\}\[2J"\nstep 1: allow at most 9 clients\n[\s\S]*no name is proven for/);
+    expect(shown.out).not.toContain("alice");
     expect(await kv("sign", file)).toMatchObject({ code: 2, err: expect.stringContaining("--yes") });
     expect(readFileSync(file, "utf8")).toBe(text);
     const signed = await kv("sign", file, "--yes", "-o", "json");
@@ -160,7 +163,24 @@ describe("kv sign on an exported proposal for an administrative change", () => {
     writeFileSync(file, await exported());
     const argv = ["--cluster", folder.in("cluster.json"), "sign", file];
     const { err } = await run(argv, { network, terminal: true, stdin: "n\n" });
-    expect(err).toMatch(/\nproposal \w+\nallow at most 9 clients\nvalid until [^\n]*\n[^\n]*approve this\?/);
+    expect(err).toMatch(
+      /\nproposal \w+\nallow at most 9 clients\nvalid until [^\n]*\nwarning: no name is proven[^\n]*\n[^\n]*approve this\?/,
+    );
+  });
+
+  test("shows a name with its key and date if the second file proves it, and ignores a damaged second file", async () => {
+    writeFileSync(file, await exported());
+    const naming = { ...encodeStep("name", { key: alice.signKey, name: "alice" }), number: 1e15, notAfterMs: 1e12 };
+    const signers = [alice, bob].map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
+    const proofs = nameProofsText([signStatement(cluster.view.cluster, naming, signers)]);
+    writeFileSync(`${file}.names`, proofs);
+    const line = `named on 2001-09-09T01:46:40.000Z: alice (${hex(alice.signKey).slice(0, 8)})`;
+    expect((await kv("sign", file, "--dry-run")).out).toContain(line);
+    writeFileSync(`${file}.names`, proofs.slice(0, 99));
+    expect(await kv("sign", file, "--yes")).toMatchObject({
+      code: 0,
+      err: expect.stringContaining("names is ignored"),
+    });
   });
 
   test("refuses one dated in the future even with --force, and a risky one without --force", async () => {
@@ -222,4 +242,11 @@ describe("kv sign on an exported proposal for an administrative change", () => {
       expect(await kv("sign", file, "--yes")).toMatchObject({ code: 2, err: expect.stringContaining("too large") });
     }
   });
+});
+
+test("a finished proposal does not seem to lack approvals if it has raised the threshold", () => {
+  const approvals = [{ key: "1".repeat(64), name: "bob", castMs: 0 }];
+  const info = { id: "", reason: null, approvals, rejections: [], needed: 2, steps: [] } as unknown as ProposalInfo;
+  expect(standingLines({ ...info, state: "pending" })[1]).toBe("1 of 2 approvals: bob (11111111)");
+  expect(standingLines({ ...info, state: "done" })[1]).toBe("approvals of present administrators: bob (11111111)");
 });

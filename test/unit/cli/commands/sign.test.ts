@@ -3,6 +3,7 @@
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";
+import { writeOrderFile } from "../../../../cli/view/order-file.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers } from "../../../../client/files/known-cluster.ts";
@@ -10,7 +11,9 @@ import { fromHex, hex } from "../../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { encodeNamedGrant } from "../../../../protocol/governance/party-access.ts";
+import { encodeAddressFile, signAddressList } from "../../../../protocol/membership/address-list.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import {
   decodeSignedStatement,
   encodeSignedStatement,
@@ -19,7 +22,7 @@ import {
 import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { LEVEL_2 } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
-import { folderPerTest, kv as run } from "../streams.ts";
+import { folderPerTest, kv as run, testIo } from "../streams.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
 const folder = folderPerTest();
@@ -164,4 +167,22 @@ test("kv sign rejects an invalid file, a missing file and a file for another clu
   await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
   writeFileSync(path, clusterFileText(other.file));
   expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("another cluster") });
+});
+
+test("kv sign refuses an address list that is dated ahead, unless it directly follows the installed one", async () => {
+  const { view, world } = cluster;
+  const signers = world.administrators.map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
+  const list = (number: number, count: number) =>
+    signAddressList(view.cluster, { view: 0, viewDigest: view.digest, number, addresses: [] }, signers.slice(0, count));
+  const sign = (number: number) => {
+    writeOrderFile(testIo(), order, view.cluster, { type: "addresses", list: list(number, 1) });
+    return as("bob", "sign", order, "--yes");
+  };
+  const ahead = (Date.now() + 3_600_000) * 1_000;
+  const refused = { code: 4, err: expect.stringContaining("more than 10 minutes ahead") };
+  expect(await sign(ahead)).toMatchObject(refused);
+  expect(existsSync(`${path}.addresses`)).toBe(false);
+  writeFileSync(`${path}.addresses`, encodeAddressFile(ViewChain.of(view), list(ahead, 2)));
+  expect(await sign(ahead + 2)).toMatchObject(refused);
+  expect(await sign(ahead + 1)).toMatchObject({ code: 0 });
 });

@@ -53,7 +53,7 @@ export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) 
   return { chain, view, reads, crypto, members: { ask }, known: () => session.known };
 }
 
-/** Also answers `/status`, with the revision and the history. */
+/** Also answers `/status`, with the revision, the history and the limit on clients. */
 export function withStatus(cluster: Shared): Answering {
   return (replica, path, answer) => {
     if (path !== "/status") return answer();
@@ -65,6 +65,7 @@ export function withStatus(cluster: Shared): Answering {
       cluster: "0".repeat(64),
       revision: String(cluster.executor.revision),
       history,
+      clients: { most: cluster.executor.governed.maxClients },
     };
     return { problem: null, status: 200, body: utf8(JSON.stringify(status)) };
   };

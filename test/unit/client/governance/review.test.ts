@@ -297,6 +297,7 @@ describe("the review of a proposal while others are pending", () => {
     expect([told(limit, { pending }), told(limit, { pending, level: 5 })]).toEqual([[], ["VOIDS"]]);
     expect(told(steps({ type: "setAddress", id: 1, address: addressOf(9) }), { pending: pendingOf(join, 5) })).toEqual([
       "VOIDS",
+      "STILL_COMPLETABLE",
     ]);
     expect(told(grant, { pending: pendingOf(grant, 0) })).toEqual([]);
   });

@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { screenText } from "../../../../cli/proposal/text.ts";
 import { readPresent } from "../../../../client/governance/reads/read-present.ts";
+import { type OfflineContext, offlineReviewOf } from "../../../../client/governance/review/offline.ts";
 import { planOf } from "../../../../client/governance/review/plan.ts";
 import type { Review } from "../../../../client/governance/review/review.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
@@ -20,14 +21,20 @@ import { encodeStep, STATEMENTS } from "../../../../protocol/governance/statemen
 import { renderProposal } from "../../apps/console/proposal-page.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
 import { id, keyOf, only } from "../../service/rules/fixture.ts";
-import { ADMINISTRATORS, EVERYDAY, parties, party, proposed, rotation, VIEW } from "./everyday.ts";
-import { proposalOf, reviewed } from "./named-parties.ts";
+import { ADMINISTRATORS, EVERYDAY, NEW_KEY, parties, party, proposed, rotation, VIEW } from "./everyday.ts";
+import { NOW_MS, proposalOf, reviewed, steps } from "./named-parties.ts";
 import { readsOf, withStatus } from "./party-reads.ts";
 
 const cluster = parties();
 const sources = readsOf(cluster, withStatus(cluster), VIEW);
 const known = { level: cluster.executor.level, chain: sources.chain, names: await sources.reads.names() };
-const OFFLINE = { ...known, level: null, pendingUnread: true, namesUnverified: true };
+const PROVEN = new Map([...known.names].map(([key, name]) => [key, { name, signedMs: null }]));
+const UNPROVEN = { proven: new Map() };
+
+function offline(what: Proposal | readonly Step[], context: Partial<OfflineContext> = {}): Review {
+  const honest = { crypto, chain: known.chain, nowMs: NOW_MS, chartered: true, proven: PROVEN, claimed: known.names };
+  return offlineReviewOf("steps" in what ? what : proposalOf(what), { ...honest, ...context });
+}
 
 /** Without the id, which differs for any two proposals but tells an approver nothing. */
 const print = (review: Review): string => screenText({ options: {} }, { ...review, id: "" });
@@ -132,11 +139,11 @@ function vary(path: string, value: unknown): unknown[] {
 const HARMLESS = /^\.number$|member\.(peer|admin)Port$/;
 
 async function printAll(proposal: Proposal): Promise<string[]> {
-  const offline = reviewed(proposal, OFFLINE);
-  if (offline.refusals.length > 0) return [print(offline)];
+  const ofFile = offline(proposal);
+  if (ofFile.refusals.length > 0) return [print(ofFile)];
   const present = await readPresent(sources, { ...known, steps: proposal.steps }, {});
   const online = reviewed(proposal, { ...known, present });
-  return [print(offline), print(online), renderProposal(online)];
+  return [print(ofFile), print(online), renderProposal(online)];
 }
 
 test.each(Object.entries(CHANGES))(
@@ -184,8 +191,8 @@ test("a second condition on a written key is shown", async () => {
 });
 
 test("an upgrade shows its first level", () => {
-  const steps = [3, 4, 5].map((level) => encodeStep("upgrade", level));
-  expect(print(reviewed(steps, OFFLINE))).not.toBe(print(reviewed(steps.slice(1), OFFLINE)));
+  const levels = [3, 4, 5].map((level) => encodeStep("upgrade", level));
+  expect(print(offline(levels))).not.toBe(print(offline(levels.slice(1))));
 });
 
 test("the first names of present administrators are shown with their labels", async () => {
@@ -214,14 +221,14 @@ const RISKY: Record<string, ProposedChange> = {
   "a join with a threshold of one": { type: "addParty", party: party("erin"), threshold: 1 },
   "a removed party": { type: "removeParty", name: "dave" },
 };
-/** These need the true names. Offline, one warning that lists their dangers stands for them. */
+/** These need the true names. Without proofs, one warning that lists their dangers stands for them. */
 const OF_HOLDERS = ["PARTY_POWER", "PARTY_ACCESS", "SOLE_CONTROL", "UNNAMED_KEY"];
 
 test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
   "no name in the file of %s hides a key or a warning",
   async (_, change) => {
     const { signed, review: online } = await proposed(cluster, change);
-    const honest = reviewed(signed, OFFLINE);
+    const honest = offline(signed);
     const confirmed = [online, honest].flatMap(({ keysToConfirm = [] }) => keysToConfirm.map(({ value }) => value));
     const findings = [...honest.warnings, ...honest.risks].filter(({ code }) => code !== "NEW_KEYS");
     const keys = [...new Set([...known.names.keys(), ...confirmed])];
@@ -229,17 +236,19 @@ test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
       for (const name of ["alice", "dave", "erin", "bob/app", null]) {
         const names = new Map([...known.names].filter(([key]) => !forged.includes(key)));
         if (name) for (const key of forged) names.set(key, name);
-        const screen = print(reviewed(signed, { ...OFFLINE, names }));
-        const isCovered = (code: string): boolean =>
-          OF_HOLDERS.includes(code) && screen.includes("if the file's names are false");
-        expect(
-          confirmed.filter((key) => !screen.split("confirm each key")[1]?.includes(key)),
-          screen,
-        ).toEqual([]);
-        expect(
-          findings.filter(({ code, text }) => !screen.includes(text) && !isCovered(code)),
-          screen,
-        ).toEqual([]);
+        for (const proven of [PROVEN, UNPROVEN.proven]) {
+          const screen = print(offline(signed, { claimed: names, proven }));
+          const isCovered = (code: string): boolean =>
+            proven !== PROVEN && OF_HOLDERS.includes(code) && screen.includes("with unproven names");
+          expect(
+            confirmed.filter((key) => !screen.split("confirm each key")[1]?.includes(key)),
+            screen,
+          ).toEqual([]);
+          expect(
+            findings.filter(({ code, text }) => !screen.includes(text) && !isCovered(code)),
+            screen,
+          ).toEqual([]);
+        }
       }
     }
   },
@@ -247,13 +256,52 @@ test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
 
 test("a replica's key that becomes an administrator's under a forged name is pointed out, and must be confirmed", async () => {
   const names = new Map([...known.names, [hex(REPLICA_KEY), "alice"]]);
-  const screen = print(reviewed((await proposed(cluster, SECOND_SEAT)).signed, { ...OFFLINE, names }));
-  expect(screen).toContain(`administrator of alice: ${hex(REPLICA_KEY)}`);
+  const { signed } = await proposed(cluster, SECOND_SEAT);
+  expect(print(offline(signed, { claimed: names }))).toContain(`administrator of dave: ${hex(REPLICA_KEY)}`);
+  const screen = print(offline(signed, { ...UNPROVEN, claimed: names }));
+  expect(screen).toContain(`administrator: ${hex(REPLICA_KEY)}`);
   expect(screen).toMatch(/warning: no signed step says which party holds .* already in use \(replica 3\)/);
 });
 
 test("a file that claims that one party has all keys already does not hide that it gets them", async () => {
   const names = new Map(ADMINISTRATORS.map((key) => [hex(key), "dave"]));
-  const screen = print(reviewed((await proposed(cluster, rename("dave", 3))).signed, { ...OFFLINE, names }));
-  expect(screen).toMatch(/dave would have 3 administrators' keys.*ONE PARTY CAN CHANGE EVERYTHING ALONE: dave/s);
+  const { signed } = await proposed(cluster, rename("dave", 3));
+  const outdated = new Map([...names].map(([key, name]) => [key, { name, signedMs: 0 }]));
+  for (const proven of [UNPROVEN.proven, outdated])
+    expect(print(offline(signed, { claimed: names, proven }))).toMatch(
+      /dave would have 3 administrators' keys.*ONE PARTY CAN CHANGE EVERYTHING ALONE: dave/s,
+    );
+});
+
+test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
+  "without proofs, %s shows no name of the file, draws a warning, and needs --force only as online",
+  async (_, change) => {
+    const { signed, review: online } = await proposed(cluster, change);
+    const codesOf = (findings: Review["risks"]): string[] => [...new Set(findings.map(({ code }) => code))].sort();
+    const [proven, unproven] = [offline(signed), offline(signed, UNPROVEN)];
+    expect([codesOf(proven.risks), codesOf(unproven.risks)]).toEqual([codesOf(online.risks), codesOf(online.risks)]);
+    expect(codesOf(unproven.warnings)).toContain("NAMES_UNPROVEN");
+    expect(codesOf(proven.warnings).join()).not.toMatch(/NAMES_|HOLDERS_UNKNOWN/);
+    const claimed = new Map([...known.names].map(([key, name]) => [key, `forged-${name}`]));
+    for (const context of [{ claimed }, { ...UNPROVEN, claimed }])
+      expect(JSON.stringify(offline(signed, context))).not.toContain("forged-");
+  },
+);
+
+test("a leaver that only the file names is not shown", async () => {
+  const signed = steps(
+    { type: "removeParty", name: "dave" },
+    { view: VIEW, names: known.names, clients: { open: true, clients: [] } },
+  );
+  expect(print(offline(signed))).toContain("dave leaves");
+  expect(JSON.stringify(offline(signed, UNPROVEN))).not.toMatch(/dave|NON_STANDARD/);
+});
+
+test("swapped names do not make the theft of a seat look like a rotation", async () => {
+  const [alice, , , dave] = ADMINISTRATORS.map(hex) as [string, string, string, string];
+  const theft = { ...rotation("dave"), keys: [NEW_KEY, ...ADMINISTRATORS.slice(1)] } as ProposedChange;
+  const claimed = new Map([...known.names, [alice, "dave"], [dave, "alice"]]);
+  expect(print(offline((await proposed(cluster, theft)).signed, { claimed }))).toMatch(
+    /alice loses: administrator.*disagrees with the proven name.*needs --force: dave would have 2/s,
+  );
 });
