@@ -55,9 +55,9 @@ export function shortId(id: string, others: readonly string[] = []): string {
 
 const votersText = (voters: readonly Voter[]): string => voters.map(({ name, key }) => shownName(name, key)).join(", ");
 
-/** A finished change can raise the threshold or remove an approver. It must not then seem to lack approvals. */
+/** A finished change can alter the threshold or remove an approver, which makes the count misleading. */
 function isRecounted({ state, approvals, needed }: Pick<ProposalInfo, "state" | "approvals" | "needed">): boolean {
-  return state === "done" && approvals.length < needed;
+  return state === "done" && approvals.length !== needed;
 }
 
 /** For a proposal that gives a seat to new keys, which must be kept even if nobody wants it any more. */

@@ -11,13 +11,13 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { SAVED_BYTES_MAX } from "../../protocol/proofs/mailed.ts";
+import { charterNames } from "../cluster/charter-names.ts";
 import { isStdin } from "../input/piped-files.ts";
 import { damagedViewsText, knowledgeLines } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
-import { charterNames } from "./charter-names.ts";
 import { contradictionJson, jsonPieces, verdictJson } from "./verdict-json.ts";
 
 export interface Verifying {

@@ -568,6 +568,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "true",
   },
   {
+    name: "misnamed-file-imported-unseen",
+    breaks: "authorization",
+    rule: "11: an import with false names of seats needs the true review",
+    foundBy: "test/system/governance/routes.test.ts",
+    file: "cli/proposal/voting.ts",
+    find: "misnamed.length === 0",
+    replace: "true",
+  },
+  {
     name: "client-limit-unannounced",
     breaks: "authorization",
     rule: "11: the review announces a GRANT that will be refused",

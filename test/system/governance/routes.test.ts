@@ -3,6 +3,7 @@
  * What scripts and people rely on, for each kind of administrative change on each route: the exit code, the prompt and
  * the JSON fields.
  */
+import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
@@ -116,3 +117,27 @@ test("every route keeps its exit codes, prompts and JSON for every kind of chang
   }
   await expect(`${lines.join("\n")}\n`).toMatchFileSnapshot("routes.txt");
 });
+
+test("an export proves its names, and an import with other names posts nothing until it is confirmed", async () => {
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 8 });
+  const [alice, bob, file] = ["admin.key", "bob.key", "p.json"].map((name) => `${cluster.directory}/${name}`) as [
+    string,
+    string,
+    string,
+  ];
+  const kv = (line: string) => run(["--cluster", cluster.clusterPath, "--timeout", "60s", ...line.split(" ")]);
+  await kv(`admin-key ${bob}`);
+  await kv(`view set-administrators ${alice} ${bob} --threshold 2 --name alice bob --yes`);
+  await kv(`name set 0=alice --admin-key ${alice} ${bob}`);
+  const { id } = JSON.parse((await kv("client limit 99 --propose -o json")).out);
+  await kv(`proposal export ${id} ${file}`);
+  writeFileSync(file, readFileSync(file, "utf8").replace('"bob"', '"mallory"'));
+  const { err } = await kv(`sign ${file} --admin-key ${bob} --yes`);
+  // Only the replica's name has the signatures of both administrators.
+  expect(err).toMatch(/^named on \S+: alice \(\w{8}\)\n/);
+  expect(err).not.toContain("mallory");
+  const refused = await kv(`proposal import ${file}`);
+  expect(refused).toMatchObject({ code: 2, err: expect.stringMatching(/other names .* bob .*at most 99 clients/s) });
+  expect((await kv(`proposal show ${id}`)).out).toContain("1 of 2 approvals");
+  expect((await kv(`proposal import ${file} --yes`)).out).toContain("is done");
+}, 120_000);
