@@ -241,7 +241,7 @@ test.each<[string, (parties: Parties) => ProposedChange]>([
   const second = await parties.approved(parties.proposal(moving(2, { host: "elsewhere" })(parties)), [0, 1, 2]);
   const found = (await parties.info(second)).review.warnings.find(({ code }) => code === "STILL_COMPLETABLE");
   const until = `until ${new Date(first.notAfterMs).toISOString()}, unless another change of the view`;
-  expect(found?.text).toMatch(new RegExp(`${until}.*keep .*${named}`));
+  expect(found?.text ?? "").toMatch(new RegExp(`${until}.*keep .*${named}`));
   expect(withheldLines(await parties.info(first)).join()).toContain(until);
   await parties.finish(second);
   expect(withheldLines(await parties.info(first))).toEqual([]);
