@@ -11,7 +11,7 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CONTRADICTION: "check the file with `kv verify`, and keep it: see docs/operating/recovery.md",
   CUT_OFF:
     "check this replica's network: firewalls, packet loss, and whether large packets pass (MTU). If several replicas have the alarm, check the members that it names",
-  DISK_FULL: "free up disk space; keys cannot be deleted in this state",
+  DISK_FULL: "free up what the alarm names; keys cannot be deleted in this state",
   DISK_LOW: "free up disk space, or delete keys and then run `kv compact`; in a multi-party cluster, add `--propose`",
   DISK_SLOW: "check the device, its I/O limits, and what else uses it",
   DISK_STALLED: "check the device, its mount and the kernel log. The replica resumes when the disk responds",
