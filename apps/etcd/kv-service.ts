@@ -107,21 +107,25 @@ export class KvService {
     return { header: this.#store.header(revision), ...fields };
   }
 
-  async deleteRange(request: DeleteRangeRequest): Promise<DeleteRangeResponse> {
+  /**
+   * With the signal, a cancelled deletion is not sent after an outage. It could then release a lock that was taken
+   * again.
+   */
+  async deleteRange(request: DeleteRangeRequest, { signal }: Call): Promise<DeleteRangeResponse> {
     const operation = deleteOperation(request);
-    if (operation.commands[0]?.type === "deleteRange") return this.#deleteInSteps(request);
+    if (operation.commands[0]?.type === "deleteRange") return this.#deleteInSteps(request, signal);
     try {
-      const { revision, fields } = await this.#execute(operation);
+      const { revision, fields } = await this.#execute(operation, { signal });
       return { header: this.#store.header(revision), ...fields };
     } catch (error) {
       // The range has more keys than one revision can delete.
       if (codeOf(error) !== "TXN_TOO_LARGE") throw error;
-      return this.#deleteInSteps(request);
+      return this.#deleteInSteps(request, signal);
     }
   }
 
-  async txn(request: TxnRequest): Promise<TxnResponse> {
-    return await executeTransaction(this.#store, request);
+  async txn(request: TxnRequest, call: Call): Promise<TxnResponse> {
+    return await executeTransaction(this.#store, request, call);
   }
 
   async compact({ revision }: { readonly revision: Long }): Promise<{ readonly header: Header }> {
@@ -129,14 +133,14 @@ export class KvService {
     return { header: this.#store.header() };
   }
 
-  async #deleteInSteps(request: DeleteRangeRequest): Promise<DeleteRangeResponse> {
+  async #deleteInSteps(request: DeleteRangeRequest, signal: AbortSignal): Promise<DeleteRangeResponse> {
     const store = this.#store;
     const { from, to } = boundsOf(request);
     let deleted = 0;
     const prev_kvs: KeyValue[] = [];
     for (let next = from; ; ) {
       const step = await store
-        .write({ type: "deleteRange", from: next, to })
+        .write({ type: "deleteRange", from: next, to }, deleted > 0 ? {} : { signal })
         .then((result) => as("deletedRange", result))
         .catch(deleted > 0 ? failAfterWrite : undefined);
       deleted += step.deleted;
@@ -158,7 +162,7 @@ export class KvService {
     const store = this.#store;
     const [first, ...more] = commands;
     const command: StoreCommand = first && more.length === 0 ? first : together(...commands);
-    const result = await (changes ? store.write(command) : store.read(command, options));
+    const result = await (changes ? store.write(command, options) : store.read(command, options));
     const results: readonly StoreResult[] = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const revision = revisionOf(result);
     // An operation's reads precede its writes, so if it changed anything, the reads saw the previous revision.

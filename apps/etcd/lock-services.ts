@@ -44,8 +44,8 @@ export class LockService {
     return { header: this.#store.header(), key };
   }
 
-  async unlock({ key }: { readonly key: Uint8Array }): Promise<Answer> {
-    const result = await this.#store.write({ type: "delete", key: requireKey(key), ifRevision: null });
+  async unlock({ key }: { readonly key: Uint8Array }, { signal }: Call): Promise<Answer> {
+    const result = await this.#store.write({ type: "delete", key: requireKey(key), ifRevision: null }, { signal });
     if (result.type !== "absent") as("deleted", result);
     return { header: this.#store.header() };
   }
@@ -66,14 +66,14 @@ export class ElectionService {
     return { header: this.#store.header(), leader: { name: request.name, key, rev: createRevision, lease } };
   }
 
-  async proclaim({ leader, value }: OfLeader & { readonly value: Uint8Array }): Promise<Answer> {
-    const revision = await announce(this.#store, waiterOf(leader), value);
+  async proclaim({ leader, value }: OfLeader & { readonly value: Uint8Array }, { signal }: Call): Promise<Answer> {
+    const revision = await announce(this.#store, { ...waiterOf(leader), value }, signal);
     if (revision === null) throw new EtcdError(status.UNKNOWN, "election: not leader");
     return { header: this.#store.header(revision) };
   }
 
-  async resign({ leader }: OfLeader): Promise<Answer> {
-    return { header: this.#store.header(await leave(this.#store, waiterOf(leader))) };
+  async resign({ leader }: OfLeader, { signal }: Call): Promise<Answer> {
+    return { header: this.#store.header(await leave(this.#store, waiterOf(leader), signal)) };
   }
 
   async leader({ name }: Named): Promise<Leader> {

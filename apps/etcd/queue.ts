@@ -7,7 +7,7 @@
  *
  * Invariants
  * 1. Only Unlock, Resign and the end of its lease remove the oldest key. So whoever has seen it there holds the lock.
- * 2. A waiting key is removed only if its call is cancelled while it waits, and then within `WITHDRAW_MS` or never.
+ * 2. A waiting key is removed only if its call is cancelled while it waits, and then within seconds or never.
  * 3. A repeated call writes a waiting key again, so that an earlier call cannot remove it. It writes the oldest key
  *    only to change its value.
  * 4. A cancelled call sends no other write.
@@ -25,7 +25,7 @@ import {
   type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { EtcdError, failAfterWrite, leaseNotFound, status } from "./errors.ts";
+import { codeOf, EtcdError, failAfterWrite, leaseNotFound, status } from "./errors.ts";
 import { type Bounds, below, only, requireKey } from "./key-range.ts";
 import { grantLease } from "./lease-service.ts";
 import { AtRevision, pageCommand } from "./moment.ts";
@@ -34,7 +34,7 @@ import { as, type CallOptions, type Store } from "./store.ts";
 
 /** The TTL if the client passes no lease, as in etcd. */
 const LEASE_SECONDS = 60;
-/** A later removal could hit a key that a library has adopted meanwhile. etcd has this race for longer. */
+/** A later removal could hit a key that a library has adopted meanwhile. etcd has this race too. */
 const WITHDRAW_MS = 5_000;
 
 export interface Waiter {
@@ -104,11 +104,16 @@ async function enter(store: Store, { name, lease, value }: Applicant, signal: Ab
   if (!seconds[0]) throw leaseNotFound();
   const rewrite = valueCommand(waiter, value);
   const ifFirst = value === null || sameBytes(value, entry.value ?? EMPTY) ? [] : [rewrite];
-  const takeOver = ifQueued(waiter, branch(isOldest(queue, waiter), ifFirst, [rewrite]));
-  const queued = as("txn", await store.write(takeOver, { signal }));
+  const takeOver = async (command: StoreCommand): Promise<StoreResultOf<"txn">> =>
+    as("txn", await store.write(ifQueued(waiter, command), { signal }));
+  const queued = await takeOver(branch(isOldest(queue, waiter), ifFirst, [rewrite])).catch((error: unknown) => {
+    // The queue has more keys than a comparison may look at.
+    if (codeOf(error) !== "TXN_TOO_LARGE") throw error;
+    return takeOver(rewrite);
+  });
   if (!queued.succeeded) return null;
-  const { succeeded: isFirst } = as("txn", queued.results.map(decodeStoreResult)[0]);
-  return { ...waiter, modRevision: queued.revision, isFirst };
+  const [result] = queued.results.map(decodeStoreResult);
+  return { ...waiter, modRevision: queued.revision, isFirst: result?.type === "txn" && result.succeeded };
 }
 
 /** Waits through outages, because the key would outlast a failed call. False if the key is gone. */
@@ -127,6 +132,7 @@ async function awaitTurn(
 }
 
 async function withdraw(store: Store, queue: Bounds, waiter: Entered): Promise<void> {
+  if (!store.isConnected) return;
   const remove = { type: "delete", key: waiter.key, ifRevision: null } as const;
   const isLatestCall = compare(only(waiter.key), "modRevision", "=", waiter.modRevision);
   await store.writeWithin(branch(isLatestCall, [branch(isOldest(queue, waiter), [], [remove])]), WITHDRAW_MS);
@@ -142,15 +148,20 @@ function valueCommand({ key, lease }: Waiter, value: Uint8Array | null): StoreCo
 }
 
 /** Updates a waiter's value. Returns the new revision, or null if the waiter is no longer queued. */
-export async function announce(store: Store, waiter: Waiter, value: Uint8Array): Promise<number | null> {
-  const { succeeded, revision } = await writeIfQueued(store, waiter, valueCommand(waiter, value));
+export async function announce(
+  store: Store,
+  waiter: Waiter & { readonly value: Uint8Array },
+  signal: AbortSignal,
+): Promise<number | null> {
+  const command = ifQueued(waiter, valueCommand(waiter, waiter.value));
+  const { succeeded, revision } = as("txn", await store.write(command, { signal }));
   return succeeded ? revision : null;
 }
 
 /** Removes the waiter from the queue, and returns the store's revision. */
-export async function leave(store: Store, waiter: Waiter): Promise<number> {
-  const { revision } = await writeIfQueued(store, waiter, { type: "delete", key: waiter.key, ifRevision: null });
-  return revision;
+export async function leave(store: Store, waiter: Waiter, signal: AbortSignal): Promise<number> {
+  const command = ifQueued(waiter, { type: "delete", key: waiter.key, ifRevision: null });
+  return as("txn", await store.write(command, { signal })).revision;
 }
 
 export async function entriesOf(
@@ -166,10 +177,6 @@ export async function entriesOf(
 
 function isWaiter({ key, createRevision }: StoreEntry, waiter: Waiter): boolean {
   return createRevision === waiter.createRevision && sameBytes(key, waiter.key);
-}
-
-async function writeIfQueued(store: Store, waiter: Waiter, command: StoreCommand): Promise<StoreResultOf<"txn">> {
-  return as("txn", await store.write(ifQueued(waiter, command)));
 }
 
 function ifQueued({ key, createRevision }: Waiter, command: StoreCommand): StoreCommand {

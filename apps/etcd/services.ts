@@ -43,8 +43,8 @@ export function servicesOf(store: Store, scheme: "http" | "https", reports: Repo
       Range: unary((request, call) => kv.range(request, call)),
       RangeStream: streaming((requests, call) => kv.rangeStream(requests, call)),
       Put: unary((request) => kv.put(request)),
-      DeleteRange: unary((request) => kv.deleteRange(request)),
-      Txn: unary((request) => kv.txn(request)),
+      DeleteRange: unary((request, call) => kv.deleteRange(request, call)),
+      Txn: unary((request, call) => kv.txn(request, call)),
       Compact: unary((request) => kv.compact(request)),
     },
     "etcdserverpb.Watch": {
@@ -76,14 +76,14 @@ export function servicesOf(store: Store, scheme: "http" | "https", reports: Repo
     },
     "v3lockpb.Lock": {
       Lock: unary((request, call) => lock.lock(request, call)),
-      Unlock: unary((request) => lock.unlock(request)),
+      Unlock: unary((request, call) => lock.unlock(request, call)),
     },
     "v3electionpb.Election": {
       Campaign: unary((request, call) => election.campaign(request, call)),
-      Proclaim: unary((request) => election.proclaim(request)),
+      Proclaim: unary((request, call) => election.proclaim(request, call)),
       Leader: unary((request) => election.leader(request)),
       Observe: streaming((requests, call) => election.observe(requests, call)),
-      Resign: unary((request) => election.resign(request)),
+      Resign: unary((request, call) => election.resign(request, call)),
     },
     "grpc.health.v1.Health": {
       Check: unary(async () => {

@@ -9,7 +9,7 @@ import type { Clock } from "../../client/base/ports.ts";
 import { readResult, refusal, unexpected } from "../../client/base/results.ts";
 import { Commands } from "../../client/commands/commands.ts";
 import { isKeyRefused } from "../../client/connections/refused-key.ts";
-import type { ReplicaState } from "../../client/connections/replicas.ts";
+import { CLOCK_TOLERANCE_MS, type ReplicaState } from "../../client/connections/replicas.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { LeaseGranting } from "../../client/leases/lease-granting.ts";
 import { waitUntilDeleted } from "../../client/locking/wait-until-deleted.ts";
@@ -159,15 +159,22 @@ export class Store {
     const { detail } = error as Partial<QuorateError>;
     if (detail?.reason === undefined || detail.outcome !== "unknown") throw error;
     const asking = this.#kv.service.outcome(detail.requestId as RequestId, { timeoutMs: RESOLVE_MS_MAX });
-    const outcome = await asking.catch(() => null);
+    const outcome = await asking.catch((cause: unknown) => {
+      // A revoked key cannot ask, and its clients must learn the reason.
+      if (etcdErrorOf(cause) instanceof PermissionDenied) throw error;
+      return null;
+    });
     if (outcome?.type === "replied") return readResult(outcome.bytes);
     if (outcome?.type === "cancelled") throw withOutcome(error as QuorateError, "not-sent");
-    throw outcome?.type === "executed" ? timedOut() : error;
+    throw outcome?.type === "executed" || etcdErrorOf(error) instanceof PermissionDenied ? timedOut() : error;
   }
 
-  /** Executes a command within this time or never. @throws QuorateError */
+  /**
+   * Executes a command soon or never. The deadline allows for a clock that differs from the cluster's.
+   * @throws QuorateError
+   */
   writeWithin(command: StoreCommand, timeoutMs: number): Promise<StoreResult> {
-    return this.write(command, { timeoutMs, deadlineMs: this.#clock.wallMs() + timeoutMs });
+    return this.write(command, { timeoutMs, deadlineMs: this.#clock.wallMs() + timeoutMs + CLOCK_TOLERANCE_MS });
   }
 
   /** Lets `finish` wait for this call, which may still write after its client has gone. */

@@ -16,6 +16,7 @@ import {
   type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
+import type { Call } from "./calls.ts";
 import { codeOf, compacted, failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
 import { type Bounds, boundsOf } from "./key-range.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./messages.ts";
@@ -57,7 +58,7 @@ const UNREACHED = Number.MAX_SAFE_INTEGER - 1;
 const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 
 /** @throws EtcdError, QuorateError */
-export async function executeTransaction(store: Store, request: TxnRequest): Promise<TxnResponse> {
+export async function executeTransaction(store: Store, request: TxnRequest, call: Call): Promise<TxnResponse> {
   const transaction = transactionOf(request);
   requireSize(transaction);
   const isWrite = writes(transaction);
@@ -66,9 +67,11 @@ export async function executeTransaction(store: Store, request: TxnRequest): Pro
   // A write cannot fail once it has taken effect. A read is checked last, because a Compact may finish while it runs.
   if (isWrite && pastRevisions.length > 0) await compaction.refresh();
   const lost = new Set(isWrite ? pastRevisions.filter((revision) => !compaction.keeps(revision)) : []);
+  // As for DeleteRange. Other transactions save the cost of a signal.
+  const options = deletes(transaction) ? { signal: call.signal } : {};
   const send = async (entriesMax: number): Promise<StoreResultOf<"txn">> => {
     const command = commandOf(transaction, (each) => limited(failingAt(lost, each), entriesMax));
-    return as("txn", await (isWrite ? store.write(command) : store.read(command)));
+    return as("txn", await (isWrite ? store.write(command, options) : store.read(command)));
   };
   const result = await send(RANGE_ENTRIES_MAX)
     .catch((error: unknown) => {
@@ -192,6 +195,12 @@ function sizeOf({ conditions, success, failure }: Transaction): { readonly parts
 
 function writes({ success, failure }: Transaction): boolean {
   return [...success, ...failure].some((part) => (isStep(part) ? part.operation.changes !== null : writes(part)));
+}
+
+function deletes({ success, failure }: Transaction): boolean {
+  return [...success, ...failure].some((part) =>
+    isStep(part) ? part.name === "response_delete_range" : deletes(part),
+  );
 }
 
 function commandOf(

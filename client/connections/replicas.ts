@@ -25,7 +25,7 @@ import type { Credentials } from "./credentials.ts";
 import { SlowLinkBudget } from "./slow-link-budget.ts";
 
 /** Clock offsets up to this size are not corrected. */
-const CLOCK_TOLERANCE_MS = 5_000;
+export const CLOCK_TOLERANCE_MS = 5_000;
 
 const NO_GRANT_TEXT =
   "this key is not authorized as a client: it has no grant, or its grant was revoked or has expired; " +

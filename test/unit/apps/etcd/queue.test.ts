@@ -109,6 +109,26 @@ test("a repeated Campaign that is cancelled in a stall does not write its value 
   });
 });
 
+test.for([
+  ["v3lockpb.Lock/Unlock", { key: base64("l/1") }],
+  ["etcdserverpb.KV/DeleteRange", { key: base64("l/1") }],
+  ["etcdserverpb.KV/DeleteRange", { key: base64("l/"), range_end: base64("l0") }],
+  ["etcdserverpb.KV/Txn", { success: [{ request_delete_range: { key: base64("l/1") } }] }],
+] as const)("%s that is cancelled in an outage is not sent afterwards", async ([method, request]) => {
+  const { cluster, one, lock, readQueue } = await startServers();
+  lock(1);
+  await readQueue();
+  for (const replica of cluster.replicas) cluster.disconnect(Object.assign(replica, { down: true }));
+  await one.clock.advance(100);
+  const gone = new AbortController();
+  one.start(method, request, gone.signal).catch(() => {});
+  await one.clock.advance(500);
+  gone.abort();
+  for (const replica of cluster.replicas) replica.down = false;
+  await one.clock.advance(10_000);
+  expect(await readQueue()).toEqual(["l/1"]);
+});
+
 test("a removal that is held up for long is not executed", async () => {
   const { cluster, one, lock, readQueue } = await startServers();
   lock(1);
@@ -116,7 +136,7 @@ test("a removal that is held up for long is not executed", async () => {
   await readQueue();
   cluster.paused = true;
   waiter.cancel();
-  await one.clock.advance(12_000);
+  await one.clock.advance(16_000);
   cluster.resume();
   expect(await readQueue()).toEqual(["l/1", "l/2"]);
 });
@@ -193,10 +213,7 @@ test("an etcd Lock call that has timed out in a stall does not release the lock 
   expect([await retry.outcome, await readQueue()]).toEqual(["held", ["l/1"]]);
 });
 
-test.for([
-  [2_000, ["l/1"]],
-  [20_000, ["l/1", "l/2"]],
-] as const)("a waiter that is cancelled in an outage of %i ms leaves the queue soon or never", async ([ms, queue]) => {
+test("a waiter that is cancelled in an outage keeps its key, which a library may adopt elsewhere", async () => {
   const { cluster, one, lock, readQueue } = await startServers();
   lock(1);
   const waiter = lock(2);
@@ -204,10 +221,10 @@ test.for([
   for (const replica of cluster.replicas) cluster.disconnect(Object.assign(replica, { down: true }));
   await one.clock.advance(100);
   waiter.cancel();
-  await one.clock.advance(ms);
+  await one.clock.advance(2_000);
   for (const replica of cluster.replicas) replica.down = false;
   await one.clock.advance(10_000);
-  expect(await readQueue()).toEqual(queue);
+  expect(await readQueue()).toEqual(["l/1", "l/2"]);
 });
 
 test.for([
