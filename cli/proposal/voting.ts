@@ -2,7 +2,7 @@
 
 import { closed } from "../../client/governance/ballots/finish.ts";
 import { isOpen } from "../../client/governance/ballots/progress.ts";
-import { listMisnamedSeats } from "../../client/governance/ballots/proposal-file.ts";
+import { listMisnamedKeys } from "../../client/governance/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../client/governance/ballots/proposal-info.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { reviewOf } from "../../client/governance/review/review.ts";
@@ -106,14 +106,15 @@ export async function importProposal(command: Command, path: string): Promise<vo
   await reading(command, command.options, async (connection, identity) => {
     const contact = { connection, identity };
     const names = await connection.names();
-    const misnamed = listMisnamedSeats(nodeCrypto, file, { view: connection.view, names });
+    const differing = listMisnamedKeys(nodeCrypto, file, { view: connection.view, names });
+    const misnamed = differing.length > 0 && (await hasBegun(connection, file.id)) ? [] : differing;
     await runSequence(command, {
       contact,
       async review() {
         if (misnamed.length === 0) return { steps, names, raisesLevelTo, asks: false };
         const review = reviewOf(file.proposal, await connection.reviewContext({ steps: statementsOf(file.proposal) }));
-        const seats = misnamed.map((key) => shownName(names.get(key), key)).join(", ");
-        const warning = `warning: the file has other names than the cluster for ${seats}, so its signers may have been misled; this is the true review`;
+        const keys = misnamed.map((key) => shownName(names.get(key), key)).join(", ");
+        const warning = `warning: the file has other names than the cluster for ${keys}, so its signers may have been misled; this is the true review`;
         const text = screenText(command, review, { above: [warning, `proposal ${review.id}`] });
         const otherwise = "if every signer of the file agrees with this review, add --yes";
         return { text, review, steps, names, asks: true, question: "submit the approvals in the file?", otherwise };
@@ -125,6 +126,12 @@ export async function importProposal(command: Command, path: string): Promise<vo
         }),
     });
   });
+}
+
+/** The steps of such a proposal may have changed the names themselves, and further approvals decide nothing. */
+async function hasBegun(connection: Governance, id: string): Promise<boolean> {
+  const info = await connection.get(id).catch(() => null);
+  return info?.state === "done" || info?.state === "partly-done";
 }
 
 type Sender = Contact & { readonly connection: Governance };

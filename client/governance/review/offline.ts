@@ -3,8 +3,8 @@
  *
  * Invariants:
  * 1. A name appears only if it is proven, or signed in a step. The names in the file are claims, and are never shown.
- * 2. A claim removes no effect, key or warning, except the risk NON_STANDARD, and then it draws a warning.
- * 3. A seat without a proof draws a warning, and never makes a proposal need `force`.
+ * 2. A claim removes no effect, key or warning. It can turn a risk into a warning.
+ * 3. A seat without a proof draws a warning. A risk that only the proofs show is a warning too.
  */
 import { hex } from "../../../protocol/base/bytes.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
@@ -49,8 +49,8 @@ export function offlineReviewOf(proposal: Proposal, { proven, claimed, ...known 
   const claimedRisks = reviewOf(proposal, { ...context, names: claimed }).risks;
   const isAmong = (findings: readonly Finding[], { code }: Finding): boolean =>
     findings.some((each) => each.code === code);
-  // With some seats unproven, a party's share before the change is too low, so a risk may be a false alarm.
-  const doubtful = review.risks.filter((risk) => namesUnread && !isAmong(claimedRisks, risk));
+  // Proofs can be missing or outdated, so such a risk may be a false alarm, which must not stop an honest file.
+  const doubtful = review.risks.filter((risk) => !isAmong(claimedRisks, risk));
   const risks = review.risks.filter((risk) => !doubtful.includes(risk));
   const unconfirmed = claimedRisks
     .filter((risk) => !isAmong(risks, risk))

@@ -15,6 +15,18 @@ const HOLDERS_UNKNOWN: Finding = {
   text: "with unproven names, a party could gain extra keys or sole control, lose its place or data, or leave and keep its rights; compare with kv proposal show",
 };
 
+/** The carrier of the proofs can withhold a renaming. */
+const HOLDERS_OUTDATED: Finding = {
+  code: "HOLDERS_OUTDATED",
+  text: "if a seat was renamed after the date of its proof, another party than the one shown gains or loses; compare with kv proposal show",
+};
+
+/** Nothing can prove that a key has no name yet. */
+const CLIENT_UNKNOWN: Finding = {
+  code: "CLIENT_UNKNOWN",
+  text: "a client that is named here may already be another party's, which would lose it and its data; compare with kv proposal show",
+};
+
 export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] {
   const [was, will] = [proposed.before.view, proposed.after.view];
   const given = namesGivenBy(crypto, proposed.steps);
@@ -33,11 +45,14 @@ export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] 
     [...joining, ...renamed, ...listNewSeats(will, was)].length > 0 ||
     will.f !== was.f ||
     will.administratorThreshold !== was.administratorThreshold;
+  const seats = new Set([...seatsOf(was), ...joining].map(({ key }) => key));
+  const hasUnprovenClient = [...given.keys()].some((key) => !seats.has(key) && !proposed.before.names.has(key));
   return [
     ...unnamed.map((text) => ({ code: "UNNAMED_KEY", text })),
     ...concentrations(before, after).map((text) => ({ code: "PARTY_POWER", text })),
     ...accessWarnings(crypto, { ...proposed, before, after }).map((text) => ({ code: "PARTY_ACCESS", text })),
-    ...(shiftsPower && proposed.before.namesUnread ? [HOLDERS_UNKNOWN] : []),
+    ...(shiftsPower ? [proposed.before.namesUnread ? HOLDERS_UNKNOWN : HOLDERS_OUTDATED] : []),
+    ...(hasUnprovenClient ? [CLIENT_UNKNOWN] : []),
     ...soleControl(before, after),
   ];
 }

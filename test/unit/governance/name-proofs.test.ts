@@ -6,7 +6,7 @@ import {
   readNameProofs,
   selectNamings,
 } from "../../../client/governance/ballots/name-proofs.ts";
-import { listMisnamedSeats, type ProposalFile } from "../../../client/governance/ballots/proposal-file.ts";
+import { listMisnamedKeys, type ProposalFile } from "../../../client/governance/ballots/proposal-file.ts";
 import { type Digest, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { encodeStep } from "../../../protocol/governance/statements.ts";
@@ -95,6 +95,19 @@ test.each([
 );
 
 test.each([
+  ["its true name", "alice/app", false],
+  ["no name", undefined, true],
+])("an import notices that a step takes over a client, if the file has %s", (_, claimed, isMisnamed) => {
+  const parties = new Parties();
+  const key = new Uint8Array(32).fill(7);
+  const namesOf = (name?: string) => new Map(name ? [[hex(key), name]] : []);
+  const proposal = parties.proposal([encodeStep("name", { key, name: "dave/app" })]);
+  const file = { id: "", proposal, chain: parties.chain, ballots: [], approvers: [], names: namesOf(claimed) };
+  const misnamed = listMisnamedKeys(crypto, file, { view: parties.view, names: namesOf("alice/app") });
+  expect(misnamed).toEqual(isMisnamed ? [hex(key)] : []);
+});
+
+test.each([
   ["the true name", "alice", "alice", false],
   ["another name", "dave", "alice", true],
   ["no name", undefined, "alice", true],
@@ -112,7 +125,7 @@ test.each([
     approvers: [],
     names: namesOf(claimed),
   };
-  expect(listMisnamedSeats(crypto, file, { view: parties.view, names: namesOf(actual) })).toEqual(
+  expect(listMisnamedKeys(crypto, file, { view: parties.view, names: namesOf(actual) })).toEqual(
     isMisnamed ? [hex(key)] : [],
   );
 });

@@ -239,7 +239,9 @@ test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
         for (const proven of [PROVEN, UNPROVEN.proven]) {
           const screen = print(offline(signed, { claimed: names, proven }));
           const isCovered = (code: string): boolean =>
-            proven !== PROVEN && OF_HOLDERS.includes(code) && screen.includes("with unproven names");
+            proven !== PROVEN &&
+            [...OF_HOLDERS, "HOLDERS_OUTDATED"].includes(code) &&
+            screen.includes("with unproven names");
           expect(
             confirmed.filter((key) => !screen.split("confirm each key")[1]?.includes(key)),
             screen,
@@ -302,6 +304,6 @@ test("swapped names do not make the theft of a seat look like a rotation", async
   const theft = { ...rotation("dave"), keys: [NEW_KEY, ...ADMINISTRATORS.slice(1)] } as ProposedChange;
   const claimed = new Map([...known.names, [alice, "dave"], [dave, "alice"]]);
   expect(print(offline((await proposed(cluster, theft)).signed, { claimed }))).toMatch(
-    /alice loses: administrator.*disagrees with the proven name.*needs --force: dave would have 2/s,
+    /alice loses: administrator.*disagrees with the proven name.*warning: dave would have 2/s,
   );
 });
