@@ -107,7 +107,7 @@ export async function importProposal(command: Command, path: string): Promise<vo
     const contact = { connection, identity };
     const names = await connection.names();
     const differing = listMisnamedKeys(nodeCrypto, file, { view: connection.view, names });
-    const misnamed = differing.length > 0 && (await hasBegun(connection, file.id)) ? [] : differing;
+    const misnamed = differing.length > 0 && (await isApproved(connection, file.id)) ? [] : differing;
     await runSequence(command, {
       contact,
       async review() {
@@ -128,10 +128,13 @@ export async function importProposal(command: Command, path: string): Promise<vo
   });
 }
 
-/** The steps of such a proposal may have changed the names themselves, and further approvals decide nothing. */
-async function hasBegun(connection: Governance, id: string): Promise<boolean> {
+/**
+ * Its steps may then have changed the names themselves, and further approvals decide nothing. A step that is done does
+ * not show this, because the proposer can include a statement that was executed earlier.
+ */
+async function isApproved(connection: Governance, id: string): Promise<boolean> {
   const info = await connection.get(id).catch(() => null);
-  return info?.state === "done" || info?.state === "partly-done";
+  return info !== null && (info.state === "done" || info.approvals.length >= info.needed);
 }
 
 type Sender = Contact & { readonly connection: Governance };

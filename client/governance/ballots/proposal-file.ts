@@ -80,19 +80,20 @@ export function namedKeysOf(
   return new Set([...seatKeysOf(chain.newest), ...subjects]);
 }
 
-/** The seats of `view`, and the keys that the steps would rename, whose name in the file is not the true one. */
+/** The seats of `view`, and the keys that the steps concern, whose name in the file is not the true one. */
 export function listMisnamedKeys(crypto: Crypto, file: ProposalFile, { view, names }: NamedView): string[] {
   const { steps } = file.proposal;
   const given = namesGivenBy(crypto, steps);
   const seats = seatKeysOf(view);
-  const renamed = [...given].flatMap(([key, name]) => (names.has(key) && names.get(key) !== name ? key : []));
+  const subjects = steps.map((step) => hex(subjectOf(crypto, step).slice(1)));
+  const concerned = new Set([...given.keys(), ...subjects].filter((key) => names.has(key)));
   // An honest file lacks the name of a seat that is newer than its export.
   const concernsSeats = steps.some(({ type }) => type === "reconfigure") || seats.some((key) => given.has(key));
   const isTrue = (key: string): boolean =>
     file.names.has(key)
       ? file.names.get(key) === names.get(key)
-      : !names.has(key) || given.get(key) === names.get(key) || !(concernsSeats || given.has(key));
-  return [...new Set([...seats, ...renamed])].filter((key) => !isTrue(key));
+      : !names.has(key) || given.get(key) === names.get(key) || !(concernsSeats || concerned.has(key));
+  return [...new Set([...seats, ...concerned])].filter((key) => !isTrue(key));
 }
 
 /** Keeps only the names that a review of the proposal shows. */

@@ -2,8 +2,10 @@
  * The warnings of an offline review that no missing or outdated name can remove (protocol section 11, "The screen").
  * They follow from the proven views and the signed steps alone.
  */
+import { hex } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
+import { subjectOf } from "../../../protocol/governance/record.ts";
 import { accessWarnings, namesGivenBy, type Reviewed } from "./access.ts";
 import { soleControl } from "./effects/seats.ts";
 import type { Finding } from "./finding.ts";
@@ -24,7 +26,7 @@ const HOLDERS_OUTDATED: Finding = {
 /** Nothing can prove that a key has no name yet. */
 const CLIENT_UNKNOWN: Finding = {
   code: "CLIENT_UNKNOWN",
-  text: "a client that is named here may already be another party's, which would lose it and its data; compare with kv proposal show",
+  text: "a client here may already be another party's, which could lose it, its rights or its data; compare with kv proposal show",
 };
 
 export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] {
@@ -46,7 +48,12 @@ export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] 
     will.f !== was.f ||
     will.administratorThreshold !== was.administratorThreshold;
   const seats = new Set([...seatsOf(was), ...joining].map(({ key }) => key));
-  const hasUnprovenClient = [...given.keys()].some((key) => !seats.has(key) && !proposed.before.names.has(key));
+  const granted = proposed.steps
+    .filter(({ type }) => type === "grant")
+    .map((step) => hex(subjectOf(crypto, step).slice(1)));
+  const hasUnprovenClient = [...given.keys(), ...granted].some(
+    (key) => !seats.has(key) && !proposed.before.names.has(key),
+  );
   return [
     ...unnamed.map((text) => ({ code: "UNNAMED_KEY", text })),
     ...concentrations(before, after).map((text) => ({ code: "PARTY_POWER", text })),
