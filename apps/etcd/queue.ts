@@ -10,7 +10,7 @@
  * 2. A waiting key is removed only if its call is cancelled while it waits, and then within seconds or never.
  * 3. A repeated call writes a waiting key again, so that an earlier call cannot remove it. It writes the oldest key
  *    only to change its value.
- * 4. A cancelled call sends no other write.
+ * 4. A cancelled call with the client's own lease sends no other write.
  */
 
 import Long from "long";
@@ -65,10 +65,11 @@ export async function waitUntilFirst(store: Store, applicant: Applicant, signal:
   const queue = queueOf(applicant.name);
   const given = applicant.lease;
   const lease = given.isZero() ? (await grantLease(store, Long.ZERO, LEASE_SECONDS, { signal })).ID : given;
+  // After a cancellation in a stall, the client may have adopted the key. It cannot if it does not know the lease.
+  const entering = given.isZero() ? undefined : signal;
   let waiter: Entered | null = null;
-  while (!waiter) waiter = await enter(store, { ...applicant, lease }, signal);
-  // The client has long moved on if the cancellation came during a stall, and may have adopted the key.
-  signal.throwIfAborted();
+  while (!waiter) waiter = await enter(store, { ...applicant, lease }, entering);
+  entering?.throwIfAborted();
   if (waiter.isFirst) return waiter;
   const isFirst = await awaitTurn(store, { queue, waiter }, signal).catch(async (error: unknown) => {
     if (!signal.aborted) failAfterWrite();
@@ -81,7 +82,7 @@ export async function waitUntilFirst(store: Store, applicant: Applicant, signal:
 }
 
 /** Creates the client's key, or takes over its existing one. Null if that was removed meanwhile. */
-async function enter(store: Store, { name, lease, value }: Applicant, signal: AbortSignal): Promise<Entered | null> {
+async function enter(store: Store, { name, lease, value }: Applicant, signal?: AbortSignal): Promise<Entered | null> {
   const queue = queueOf(name);
   const key = concat([queue.from, utf8(lease.toString(16))]);
   const create: StoreCommand = { type: "set", key, value: value ?? EMPTY, lease: leaseBytes(lease), ifRevision: null };

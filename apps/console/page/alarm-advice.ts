@@ -7,7 +7,8 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CLOCK_WRONG: "correct the clock that is wrong",
   CLUSTER_MISMATCH:
     "restore the original `cluster.json` on the replica that differs, and run `kv recover --replica ID` there",
-  CONNECTIONS_FULL: "raise the limit: see docs/operating/sizing.md",
+  CONNECTIONS_FULL:
+    "raise the limit: see docs/operating/sizing.md. An admin port never has more than 256, so find the program that holds them",
   CONTRADICTION: "check the file with `kv verify`, and keep it: see docs/operating/recovery.md",
   CUT_OFF:
     "check this replica's network: firewalls, packet loss, and whether large packets pass (MTU). If several replicas have the alarm, check the members that it names",
