@@ -39,7 +39,7 @@ const CLAIMED_RISKS: Readonly<Record<string, string>> = {
 
 export function offlineReviewOf(proposal: Proposal, { proven, claimed, ...known }: OfflineContext): Review {
   const names = new Map([...proven].map(([key, { name }]) => [key, name]));
-  const context = { ...known, level: null, pending: [], pendingUnread: true, isOffline: true };
+  const context = { ...known, level: null, pending: [], pendingUnread: true, namesUnverified: true };
   const seats = seatKeysOf(known.chain.newest);
   const namesUnread = seats.some((key) => !names.has(key));
   const byProof = shapeOf({ ...known, names }, proposal.steps);

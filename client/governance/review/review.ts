@@ -96,7 +96,7 @@ export interface Review {
 export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly names: ReadonlyMap<string, string>;
   /** True if the names are only those that were proven at some date, so that any may be missing or outdated. */
-  readonly isOffline?: boolean;
+  readonly namesUnverified?: boolean;
   /** The shape of steps that cannot be recognized by these names. */
   readonly assumedShape?: Shape | undefined;
   readonly nowMs: number;
@@ -127,7 +127,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   );
   const pending = context.pending.filter((other) => other.id !== id);
   // An outdated name can make a membership change look non-standard. That must not remove its keys and warnings.
-  const mayBeStandard = context.isOffline && dryRun.later.length > 0 && dryRun.refusals.length === 0;
+  const mayBeStandard = context.namesUnverified && dryRun.later.length > 0 && dryRun.refusals.length === 0;
   const explained: Explanation =
     shape || mayBeStandard
       ? explain(proposal, { ...context, pending }, { shape: shape ?? { type: "member" }, dryRun, described: steps })
@@ -165,7 +165,7 @@ function explain(
   { shape, dryRun, described }: { shape: Shape; dryRun: DryRun; described: readonly Description[] },
 ): Explanation {
   const { crypto, chain, level, present, pending: others, names, namesUnread } = context;
-  const unread = namesUnread && !context.isOffline ? [NAMES_UNKNOWN] : [];
+  const unread = namesUnread && !context.namesUnverified ? [NAMES_UNKNOWN] : [];
   const before = { view: chain.newest, names, namesUnread };
   // Execution can stop after any step, so check every intermediate view.
   const stages = (dryRun.later.length > 0 ? dryRun.later : [dryRun.view]).map((view) => ({
@@ -177,7 +177,7 @@ function explain(
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
   const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
-  const shown = context.isOffline ? withoutCancellingNames(crypto, proposed) : proposed;
+  const shown = context.namesUnverified ? withoutCancellingNames(crypto, proposed) : proposed;
   const { effects, warnings } = effectsOf(crypto, shown, dryRun.remaining);
   const parties = [before, dryRun].flatMap((each) => administeringParties(each.view, each.names));
   const found: Explanation = {
@@ -208,7 +208,7 @@ function explain(
       ...rivalries(crypto, { proposal, others, level, before: before.view, later: dryRun.later }),
     ],
   };
-  if (!context.isOffline) return found;
+  if (!context.namesUnverified) return found;
   const said = new Set([...found.risks, ...found.warnings].map(({ text }) => text));
   const certain = warnWithoutNames(crypto, proposed).filter(({ text }) => !said.has(text));
   return { ...found, warnings: [...certain, ...found.warnings] };

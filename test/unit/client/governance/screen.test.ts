@@ -166,7 +166,7 @@ test("a file that claims that a key has its new name already hides neither the n
     ],
   });
   const names = new Map([...NAMES, [key, "dave"]]);
-  const screen = screenLines(reviewed(change, { names, isOffline: true, level: null })).join("\n");
+  const screen = screenLines(reviewed(change, { names, namesUnverified: true, level: null })).join("\n");
   expect(screen).toContain("will be named dave, as a main client");
   expect(screen).toMatch(new RegExp(`client of dave: +${key}`));
 });
