@@ -172,13 +172,13 @@ describe("a download", () => {
   });
 
   it("keeps the donor's checkpoint although a newer one replaces it, and each chunk takes minutes", async () => {
-    const { world, kv, save } = await written(LARGE);
+    const { world, kv, save } = await written({ ...LARGE, count: 30 });
     void world.scheduler.sleep(20 * SECOND_US).then(async () => {
       await kv.put("0", "newer");
       await world.scheduler.sleep(SECOND_US);
       for (const { replica } of world.machines) replica?.archive.requestRoot(world.decided);
     });
-    const line = new Line(world.scheduler, 4_000);
+    const line = new Line(world.scheduler, 30_000);
     const { summary, troubles } = await save({ line });
     expect(troubles.filter((each) => !each.startsWith("still "))).toEqual([]);
     expect(line.crossedBytes).toBeLessThan(1.5 * summary.bytes);

@@ -105,6 +105,18 @@ it("a member that trickles the log is asked only once", async () => {
   expect(asked.filter((member) => member === 0)).toHaveLength(1);
 });
 
+it("a backup asks another member for log that takes ten minutes to arrive", async () => {
+  const { world, save } = await written({ lagging: 3 });
+  const arrivesUs = world.nowUs + 600 * SECOND_US;
+  const { summary, troubles } = await save({
+    rewrite: (member, message) =>
+      message.type === "OFFER" && member !== 3 ? { ...message, checkpoints: [] } : message,
+    delayUs: (member, { type }) => (member === 0 && type === "HISTORY" ? 600 * SECOND_US : 20_000),
+  });
+  expect([summary.entries, troubles]).toEqual([10, []]);
+  expect(world.nowUs).toBeLessThan(arrivesUs);
+});
+
 it("under writes, the members take a common checkpoint, and several send its chunks", async () => {
   const { world, kv, save } = await written({ count: 20, bytes: 400_000 });
   void (async () => {
