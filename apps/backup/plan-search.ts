@@ -27,6 +27,8 @@ import { Repeat, type SaveClock, waitFor } from "./waiting.ts";
 
 /** When a search that has no plan looks for a cause: newer views, or full disks. */
 const INQUIRIES = { firstMs: 500, pauseMsMax: 16_000 };
+/** The reports from the start of the save suffice for this long. */
+const STATUS_VALID_MS = 4_000;
 const REPORTS = { firstMs: 60_000, pauseMsMax: Number.POSITIVE_INFINITY };
 /** Members refuse requests for a moment while they enter a new view. */
 const REFUSED_MS_MAX = 2_000;
@@ -128,7 +130,8 @@ export class PlanSearch {
   }
 
   async #inquire(): Promise<Found | null> {
-    void this.#options.status.renew();
+    const { status, wait } = this.#options;
+    if (wait.waitedMs >= STATUS_VALID_MS) void status.renew();
     const isInView = this.poll.offers.filter(({ isAhead }) => !isAhead).length === this.chain.newest.n;
     return isInView ? null : await this.#follow();
   }
