@@ -251,8 +251,8 @@ function importCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "If the file's names of replicas or administrators differ from the cluster's, its signers may have been misled. The command then\n" +
-          "shows the true review, and submits nothing until you confirm it.",
+          "If the file's names of replicas, administrators or affected clients differ from the cluster's, its signers may have been misled.\n" +
+          "The command then shows the true review, and submits nothing until you confirm it.",
         json: AS_SHOW,
         examples: ["kv proposal import p.json"],
       }),
