@@ -15,7 +15,7 @@ import { jsonFileText } from "../../../protocol/config/file-text.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { PROPOSAL_AHEAD_MS_MAX } from "../../../protocol/governance/proposal.ts";
 import type { RecordEntry } from "../../../protocol/governance/record.ts";
-import type { ViewChain } from "../../../protocol/membership/view-chain.ts";
+import { timeOfLink, type ViewChain } from "../../../protocol/membership/view-chain.ts";
 import {
   administratorsOf,
   decodeSignedStatement,
@@ -24,7 +24,6 @@ import {
   type SignedStatement,
   statementChecks,
 } from "../../../protocol/ordering/administration.ts";
-import { decodeBatch } from "../../../protocol/ordering/batch.ts";
 import { namesGivenBy } from "../review/access.ts";
 import type { ProvenName } from "../review/offline.ts";
 import { administers } from "../review/parties.ts";
@@ -82,7 +81,7 @@ export function proveNames(crypto: Crypto, keys: ReadonlySet<string>, evidence: 
   const { chain, founding, statements } = evidence;
   const proven = new Map<string, ProvenName>();
   for (const [key, name] of founding) if (keys.has(key)) proven.set(key, { name, signedMs: null });
-  const endsMs = chain.linksFrom(0).map(({ batch }) => decodeBatch(crypto, batch).timestampMs);
+  const endsMs = chain.linksFrom(0).map((link) => timeOfLink(crypto, link));
   for (const statement of statements.toSorted((a, b) => a.number - b.number)) {
     for (const [key, name] of namesGivenBy(crypto, [statement])) {
       if (!keys.has(key) || !isProof(crypto, statement, { chain, endsMs })) continue;

@@ -23,12 +23,11 @@ import {
 } from "../../../protocol/governance/ballot.ts";
 import { isName } from "../../../protocol/governance/names.ts";
 import type { Proposal } from "../../../protocol/governance/proposal.ts";
-import { subjectOf } from "../../../protocol/governance/record.ts";
 import { firstIssue, keySchema } from "../../../protocol/membership/cluster.ts";
 import { decodeChain, encodeChain, type ViewChain } from "../../../protocol/membership/view-chain.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { type AdministratorKey, signWith } from "../../signers/signer.ts";
-import { namesGivenBy } from "../review/access.ts";
+import { namesGivenBy, subjectKeysOf } from "../review/access.ts";
 import { administers, type NamedView, seatKeysOf } from "../review/parties.ts";
 import { Tallies, type Tally } from "./tally.ts";
 
@@ -76,8 +75,7 @@ export function namedKeysOf(
   crypto: Crypto,
   { chain, proposal }: Pick<ProposalFile, "chain" | "proposal">,
 ): Set<string> {
-  const subjects = proposal.steps.map((step) => hex(subjectOf(crypto, step).slice(1)));
-  return new Set([...seatKeysOf(chain.newest), ...subjects]);
+  return new Set([...seatKeysOf(chain.newest), ...subjectKeysOf(crypto, proposal.steps)]);
 }
 
 /** The seats of `view`, and the keys that the steps concern, whose name in the file is not the true one. */
@@ -85,8 +83,7 @@ export function listMisnamedKeys(crypto: Crypto, file: ProposalFile, { view, nam
   const { steps } = file.proposal;
   const given = namesGivenBy(crypto, steps);
   const seats = seatKeysOf(view);
-  const subjects = steps.map((step) => hex(subjectOf(crypto, step).slice(1)));
-  const concerned = new Set([...given.keys(), ...subjects].filter((key) => names.has(key)));
+  const concerned = new Set([...given.keys(), ...subjectKeysOf(crypto, steps)].filter((key) => names.has(key)));
   // An honest file lacks the name of a seat that is newer than its export.
   const concernsSeats = steps.some(({ type }) => type === "reconfigure") || seats.some((key) => given.has(key));
   const isTrue = (key: string): boolean =>

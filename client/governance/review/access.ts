@@ -10,7 +10,7 @@ import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts
 import { decodeNaming, partyOf, shownName } from "../../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../../protocol/governance/party-access.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
-import { bars, type Removal } from "../../../protocol/governance/record.ts";
+import { bars, type Removal, subjectOf } from "../../../protocol/governance/record.ts";
 import { decodeGrant } from "../../../protocol/ordering/grants.ts";
 import type { ClientList } from "../../base/client-rights.ts";
 import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
@@ -159,4 +159,9 @@ function separableNames(changes: readonly AccessChange[], before: NamedView, aft
       `client ${client} would keep its rights after ${party} is removed if the step that names it is skipped; recreate the proposal with this release, on a cluster at level 7`,
     ];
   });
+}
+
+/** What each step is about, in hex: a key or client id, if it has one. */
+export function subjectKeysOf(crypto: Crypto, steps: readonly Step[]): string[] {
+  return steps.map((step) => hex(subjectOf(crypto, step).slice(1)));
 }

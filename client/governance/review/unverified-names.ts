@@ -2,11 +2,9 @@
  * The warnings of an offline review that no missing or outdated name can remove (protocol section 11, "The screen").
  * They follow from the proven views and the signed steps alone.
  */
-import { hex } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
-import { subjectOf } from "../../../protocol/governance/record.ts";
-import { accessWarnings, namesGivenBy, type Reviewed } from "./access.ts";
+import { accessWarnings, namesGivenBy, type Reviewed, subjectKeysOf } from "./access.ts";
 import { soleControl } from "./effects/seats.ts";
 import type { Finding } from "./finding.ts";
 import { concentrations, listNewSeats, seatsOf } from "./parties.ts";
@@ -48,10 +46,8 @@ export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] 
     will.f !== was.f ||
     will.administratorThreshold !== was.administratorThreshold;
   const seats = new Set([...seatsOf(was), ...joining].map(({ key }) => key));
-  const granted = proposed.steps
-    .filter(({ type }) => type === "grant")
-    .map((step) => hex(subjectOf(crypto, step).slice(1)));
-  const hasUnprovenClient = [...given.keys(), ...granted].some(
+  const grants = proposed.steps.filter(({ type }) => type === "grant");
+  const hasUnprovenClient = [...given.keys(), ...subjectKeysOf(crypto, grants)].some(
     (key) => !seats.has(key) && !proposed.before.names.has(key),
   );
   return [
