@@ -138,8 +138,9 @@ export class Reads {
     let bytes = 0;
     for (const change of history.changesOf(latin1(command.key), below === 0 ? revision + 1 : below)) {
       if (versions.length === limit) return page(true);
-      const version = this.#change(change, keysOnly);
+      // Counted first: `#change` loads the whole entry, and a refused command must load nothing.
       const opened = keysOnly && change.version ? this.#open(change.version) : 0;
+      const version = this.#change(change, keysOnly);
       bytes += version.key.length + (version.value?.length ?? 0) + opened * OPENED_SHARE + this.#stampBytes;
       if (versions.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
       this.#work.returned(change.key);

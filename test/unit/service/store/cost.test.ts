@@ -1,10 +1,10 @@
 /** What commands cost beyond their requests (protocol section 8, "Work and results"). */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { COMMAND_COST, ENTRY_COST, KEY_COST, REQUEST_COMMANDS_MAX } from "../../../../protocol/base/limits.ts";
 import { uncountedCommands } from "../../../../protocol/ordering/command-count.ts";
-import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { decodeStoreResult, encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { ReplicatedState, ServiceSpace } from "../../../../server/service/state.ts";
 
@@ -46,6 +46,20 @@ it("a deleteRange is charged one command's execution cost per key, and none of i
   expect(service.executionCost).toBe(KEYS * (KEY_COST + COMMAND_COST));
   service.execute(put("k"), CONTEXT);
   expect(service.executionCost).toBe(0);
+});
+
+it("a refused keys-only read of versions loads none of them", () => {
+  const state = new ServiceSpace(new ReplicatedState({ get: () => undefined }));
+  const service = new KvService(state, () => LEVEL_NEWEST);
+  service.beginBatch({ ...CONTEXT, requests: [] });
+  const large = bytes({ type: "put", key: utf8("k"), value: new Uint8Array(1024 * 1024), ifRevision: null });
+  for (const command of [large, large]) service.execute(command, CONTEXT);
+  const versions = bytes({ type: "versions", key: utf8("k"), below: 2, limit: 1, keysOnly: true });
+  const loads = vi.spyOn(state.named, "get");
+  const results = Array.from({ length: 100 }, () => decodeStoreResult(service.execute(versions, CONTEXT)).type);
+  const answered = results.indexOf("refused");
+  expect(answered).toBeGreaterThan(0);
+  expect(loads).toHaveBeenCalledTimes(answered);
 });
 
 it("transaction operations beyond a request's maximum command count are reported as extra execution cost", () => {
