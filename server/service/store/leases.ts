@@ -10,7 +10,8 @@
  *    leases end.
  * 5. Lease expiry deletes at most `ENDED_MAX` keys in one batch; a lease without keys counts as one. If more have
  *    expired, the service asks for the next batch at once.
- *    A key that outlives its lease is written again without it, and counts as one more for each KiB.
+ *    A key that outlives its lease is written again without it, and counts as one more for each KiB. From level 11
+ *    on, so does a deleted key.
  * 6. From level 6 on, an id that replicas chose is never granted again, and an id that a client chose is visible only
  *    to that client. So the id of an ended lease never refers to another client's lease.
  * 7. A shared lease ends at a multiple of its TTL's step on the lease clock, and is visible only to its owner. So a
@@ -54,7 +55,7 @@ import type { Work } from "./work.ts";
 export const ENDED_MAX = 2_048;
 /** How many keys of an expired lease are deleted at one revision. */
 export const ENDED_KEYS_MAX = 1_024;
-const DETACHED_BYTES_EACH = 1_024;
+const ENDED_BYTES_EACH = 1_024;
 const LISTED_MAX = 4_096;
 
 const NO_LEASE = "\0".repeat(8);
@@ -191,9 +192,11 @@ export class Leases {
     for (const key of keys) (this.#access.outlivesLease(key, lease.owner.client) ? kept : deleted).push(key);
     this.#store.deleteUnder(lease.id, deleted);
     let work = deleted.length;
+    if (this.#level() >= SINCE.requestBounds)
+      for (const { length } of deleted) work += Math.floor(length / ENDED_BYTES_EACH);
     for (const key of kept) {
       if (work >= workMax) return { work, more: true };
-      work += 1 + Math.floor(this.#store.detach(lease.id, key) / DETACHED_BYTES_EACH);
+      work += 1 + Math.floor(this.#store.detach(lease.id, key) / ENDED_BYTES_EACH);
     }
     return { work, more };
   }

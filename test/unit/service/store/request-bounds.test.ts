@@ -164,6 +164,22 @@ test("a request deletes only about 3,000 keys of 4 KiB", () => {
   expect(runsOf(longKeys(LEVEL_10), deletions)).toEqual(["deletedRange 8"]);
 });
 
+test("a batch deletes only 2 MiB of an ended lease's keys", () => {
+  const leftAfterRevocation = (level: number) => {
+    const cluster = new Shared({ level });
+    const lease = bytesOf("leaseone");
+    runsOf(cluster, [{ type: "grantLease", id: lease, seconds: 60 }]);
+    for (let from = 0; from < 3_000; from += 250) {
+      const sets = times(250, (at) => set(`k/${from + at}`.padEnd(4_096, "x"), "v", { lease }));
+      runsOf(cluster, sets);
+    }
+    runsOf(cluster, [{ type: "revokeLease", id: lease }]);
+    return resultsIn(cluster.one(cluster.requestBy("alice", count("k/", "k0")), cluster.nowMs))[0]?.count;
+  };
+  expect(leftAfterRevocation(LEVEL_11)).toBe(3_000 - 3 * 256);
+  expect(leftAfterRevocation(LEVEL_10)).toBe(3_000 - 9 * 256);
+});
+
 describe("the commands beyond a request's items", () => {
   test("get BUSY from level 11 on, and an unordered request with any is declined at every level", () => {
     const commands = [...copies(30, GETS), put("late", "1")];
