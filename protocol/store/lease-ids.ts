@@ -2,12 +2,13 @@
  * Lease ids (docs/internals/store.md, "Lease ids"), as 8-character latin1 strings. From level 6 on, the 2^44 ids with a
  * fixed 20-bit prefix are *reserved* for replicas to assign. Below level 6, replicas assign sequential ids from 1.
  */
-import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
+import { type Digest, latin1 } from "../base/bytes.ts";
+import { writeU32 } from "../base/layout.ts";
 
-/** The first hexadecimal digits of a reserved id. As a signed number, such an id is positive. */
-const RESERVED = "71756";
-const FREE_DIGITS = 11;
-export const RESERVED_IDS = 16 ** FREE_DIGITS;
+/** The upper half of the first reserved id. As a signed number, such an id is positive. */
+const RESERVED = 0x7175_6000;
+export const RESERVED_IDS = 2 ** 44;
+const ID = new Uint8Array(8);
 const FIRST_RESERVED = reservedAt(0);
 const LAST_RESERVED = reservedAt(RESERVED_IDS - 1);
 
@@ -17,25 +18,32 @@ export function isReserved(id: string): boolean {
 
 /** Each cluster starts at a different offset in the reserved ids, and wraps around at their end. */
 export function reservedId(cluster: Digest, index: number): string {
-  return reservedAt((placeOf(bytesOf(cluster)) + index) % RESERVED_IDS);
+  return reservedAt((placeOf(cluster) + index) % RESERVED_IDS);
 }
 
 /** `random` must have at least six bytes. */
 export function randomReservedId(random: Uint8Array): string {
-  return reservedAt(placeOf(random));
+  return reservedAt(placeOf(latin1(random)));
 }
 
 /** Whether the id is among the first `count` that replicas choose below level 6. */
 export function isCounted(id: string, count = Number.MAX_SAFE_INTEGER): boolean {
-  let number = 0;
-  for (let at = 0; at < id.length; at++) number = number * 256 + id.charCodeAt(at);
-  return number <= count;
+  return numberIn(id, id.length) <= count;
 }
 
-function placeOf(bytes: Uint8Array): number {
-  return Number.parseInt(hex(bytes.subarray(0, 6)).slice(0, FREE_DIGITS), 16);
+function numberIn(text: string, bytes: number): number {
+  let number = 0;
+  for (let at = 0; at < bytes; at++) number = number * 256 + text.charCodeAt(at);
+  return number;
+}
+
+/** The first 44 bits. */
+function placeOf(text: string): number {
+  return Math.floor(numberIn(text, 6) / 16);
 }
 
 function reservedAt(place: number): string {
-  return latin1(fromHex(RESERVED + place.toString(16).padStart(FREE_DIGITS, "0")));
+  writeU32(ID, 0, RESERVED + Math.floor(place / 2 ** 32));
+  writeU32(ID, 4, place >>> 0);
+  return latin1(ID);
 }

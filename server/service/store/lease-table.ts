@@ -104,11 +104,12 @@ export class LeaseTable {
       const endMs = place.u53();
       const id = latin1(place.raw(ID_BYTES));
       const client = latin1(reader.raw(OWNER_BYTES)) as Digest;
-      if (this.#byId.has(id)) throw new Malformed("LEASE_TWICE");
       const seconds = reader.u53();
       const isShared = reader.left > 0;
       if (isShared && reader.u8() !== SHARED) throw new Malformed("LEASE_KIND");
+      const before = this.size;
       this.#hold({ id, owner: this.#ownerOf(client), seconds, endMs, name, isShared });
+      if (this.size === before) throw new Malformed("LEASE_TWICE");
     }
     place.end();
     reader.end();
