@@ -1,5 +1,5 @@
 /**
- * The clients that connect without encryption, as the members report them (docs/operating/upgrading.md). A replica
+ * The clients that connect without encryption, as the members report them (docs/operating/older-releases.md). A replica
  * knows only what it has seen since its last start, and a faulty one may lie.
  */
 

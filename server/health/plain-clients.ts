@@ -1,6 +1,6 @@
 /**
  * The clients that connect without encryption, for administrators to review before they require it
- * (docs/operating/upgrading.md). Bounded, and empty after a restart.
+ * (docs/operating/older-releases.md). Bounded, and empty after a restart.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
 import { evictOldest } from "../../protocol/base/eviction.ts";

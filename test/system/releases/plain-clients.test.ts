@@ -1,7 +1,7 @@
 // Tier: external
 /**
  * Clients of the released package, which cannot encrypt, until administrators forbid them
- * (docs/operating/upgrading.md).
+ * (docs/operating/older-releases.md).
  */
 
 import { readFileSync } from "node:fs";
