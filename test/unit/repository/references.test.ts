@@ -13,6 +13,30 @@ test("every link, anchor, path, decision, protocol section and npm script cited 
   expect(brokenReferences(files)).toEqual([]);
 });
 
+/** Pages that may name a release. etcd-api.md names those of other projects; cli.md and client.md are generated. */
+const PAGES_WITH_RELEASES = [
+  "docs/advisories.md",
+  "docs/guides/etcd-api.md",
+  "docs/operating/older-releases.md",
+  "docs/operating/upgrading.md",
+  "docs/performance.md",
+  "docs/reference/cli.md",
+  "docs/reference/client.md",
+];
+
+test("the manual names releases only in the changelog, the advisories and the upgrade pages", () => {
+  const files = new Map(filesIn(root));
+  const packageName = `quorate-${JSON.parse(files.get("package.json") ?? "").version}`;
+  const named = [...files]
+    .filter(([path]) => /^(?:README|SECURITY|docs\/(?!internals\/).*)\.md$/.test(path))
+    .filter(([path]) => !PAGES_WITH_RELEASES.includes(path))
+    .flatMap(([path, text]) => {
+      const releases = text.replaceAll(packageName, "").match(/(?<![\d.])0\.[1-9]\d*\.0(?!\.?\d)/g) ?? [];
+      return releases.map((release) => `${path}: ${release}`);
+    });
+  expect(named).toEqual([]);
+});
+
 const SMALL = {
   "package.json": '{"scripts":{"bench":"","test:long":""}}',
   "docs/a.md": "# The `kv` tool, again\n## Twice\n## Twice\n```sh\n# Comment\n```\n",
