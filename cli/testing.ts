@@ -26,6 +26,7 @@
 import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { withAnySignal } from "../client/base/cancelling.ts";
 import { checkOptions } from "../client/base/options.ts";
 import { type ConnectOptions, connect, type Kv, QuorateError } from "../client/index.ts";
 import { exitText, programCommand, siblingProgram } from "./local/replica-process.ts";
@@ -51,7 +52,9 @@ export interface TestCluster extends AsyncDisposable {
   readonly clusterFile: string;
   /** The variables with which `kv` and `optionsFromEnvironment` find this cluster. */
   readonly env: { readonly KV_CLUSTER: string; readonly KV_IDENTITY: string };
-  /** Opens a connection, which `stop` closes. It takes the options of `connect`. */
+  /**
+   * Opens a connection, which `stop` closes, even while it still waits for a quorum. It takes the options of `connect`.
+   */
   connect<T = string>(options?: Omit<ConnectOptions<T>, "cluster">): Promise<Kv<T>>;
   /** Stops a replica, which keeps its data and its ports. Ids begin at 0, which is the first leader. */
   stopReplica(id: number): Promise<void>;
@@ -81,7 +84,9 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
   const clusterFile = join(directory, "cluster.json");
   const connections: Promise<{ close(): Promise<unknown> }>[] = [];
   let stopped: Promise<void> | undefined;
+  const stopping = new AbortController();
   const release = async (): Promise<void> => {
+    stopping.abort();
     await Promise.allSettled(connections.map(async (connection) => (await connection).close()));
     await end();
     // The process deletes its folder itself, unless it was killed.
@@ -93,16 +98,22 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
     clusterFile,
     env: { KV_CLUSTER: clusterFile, KV_IDENTITY: join(directory, "client.key") },
     async connect<T>(own?: Omit<ConnectOptions<T>, "cluster">): Promise<Kv<T>> {
-      if (stopped) throw new QuorateError("CLOSED", "the test cluster has stopped");
-      const connection = connect<T>({ ...own, cluster: clusterFile });
+      if (stopped) throw hasStopped();
+      const connection = withAnySignal([own?.signal, stopping.signal], (signal) =>
+        connect<T>({ ...own, cluster: clusterFile, signal }),
+      );
       connections.push(connection);
-      return await connection;
+      return await connection.catch((error: unknown) => Promise.reject(stopped ? hasStopped() : error));
     },
     stopReplica: async (id) => void (await ask({ type: "stop", id })),
     startReplica: async (id) => void (await ask({ type: "start", id })),
     stop,
     [Symbol.asyncDispose]: stop,
   };
+}
+
+function hasStopped(): QuorateError {
+  return new QuorateError("CLOSED", "the test cluster has stopped");
 }
 
 /** Uses no timer, because tests may fake them. `ask` resolves with the cluster's directory. */

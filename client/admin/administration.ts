@@ -14,7 +14,7 @@ import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
 import { type SignedStatement, type Statement, signStatement } from "../../protocol/ordering/administration.ts";
 import { decodeListingPage, type Listing } from "../../protocol/ordering/grants.ts";
 import { moveFault } from "../../protocol/ordering/move.ts";
-import { onAbort, pause } from "../base/cancelling.ts";
+import { pause, withAnySignal } from "../base/cancelling.ts";
 import { type ClientList, type ClientRights, clientRightsOf, nameStep, revocationStep } from "../base/client-rights.ts";
 import { grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
@@ -337,16 +337,13 @@ export class Administration implements AsyncDisposable {
     if (this.#hasSigner) requireAdministrators(view, administrators);
     const validMs = statement.type === "upgrade" ? UPGRADE_VALID_MS : timeoutMs + VALID_MS;
     const whole = { ...statement, notAfterMs: Math.ceil(this.nowMs + validMs + (this.#hasSigner ? SIGNING_MS : 0)) };
-    const stop = new AbortController();
-    const forget = [signal, this.#closing.signal].map((each) => onAbort(each, () => stop.abort(each?.reason)));
     try {
-      const context = { later, signal: stop.signal };
-      return await signWith(crypto, administrators, (by) => signStatement(view.cluster, whole, by), context);
+      return await withAnySignal([signal, this.#closing.signal], (stop) =>
+        signWith(crypto, administrators, (by) => signStatement(view.cluster, whole, by), { later, signal: stop }),
+      );
     } catch (error) {
       if (!this.#closing.signal.aborted) throw error;
       throw new QuorateError("CLOSED", "the connection was closed", { outcome: "not-executed" }, error);
-    } finally {
-      for (const each of forget) each();
     }
   }
 

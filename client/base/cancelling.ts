@@ -34,6 +34,20 @@ export function onAbort(signal: AbortSignal | undefined, run: () => void): () =>
   };
 }
 
+/** Runs `work` with a signal that follows all of `signals`. Unlike `AbortSignal.any`, it leaves nothing in them. */
+export async function withAnySignal<R>(
+  signals: readonly (AbortSignal | undefined)[],
+  work: (signal: AbortSignal) => Promise<R>,
+): Promise<R> {
+  const any = new AbortController();
+  const forgets = signals.map((each) => onAbort(each, () => any.abort(each?.reason)));
+  try {
+    return await work(any.signal);
+  } finally {
+    for (const forget of forgets) forget();
+  }
+}
+
 /**
  * Makes `return` and `throw` abort a pending `next`, which then reports the end. A plain generator would queue them
  * behind it, possibly forever.

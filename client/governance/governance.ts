@@ -20,7 +20,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "../admin/admin-session.ts";
 import { type MemberProblem, MemberRequests } from "../admin/member-requests.ts";
 import { nextNumber, submitStatement } from "../admin/statements.ts";
-import { onAbort } from "../base/cancelling.ts";
+import { withAnySignal } from "../base/cancelling.ts";
 import type { ClientList } from "../base/client-rights.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { CALL, checkOptions } from "../base/options.ts";
@@ -460,14 +460,10 @@ export class Governance implements AsyncDisposable {
     { timeoutMs = this.#timeoutMs, signal }: CallOptions,
     run: (wait: WaitOptions) => Promise<T>,
   ): Promise<T> {
-    const stop = new AbortController();
-    const forget = [signal, this.#closing.signal].map((each) => onAbort(each, () => stop.abort(each?.reason)));
     try {
-      return await run({ timeoutMs, signal: stop.signal });
+      return await withAnySignal([signal, this.#closing.signal], (stop) => run({ timeoutMs, signal: stop }));
     } catch (error) {
       throw this.#closing.signal.aborted ? new QuorateError("CLOSED", "the connection was closed", {}, error) : error;
-    } finally {
-      for (const each of forget) each();
     }
   }
 }

@@ -35,6 +35,14 @@ test("parallel clusters are separate, keep their data over restarts, and release
     await expect(call()).rejects.toMatchObject({ code: "CLOSED" });
 });
 
+test("stop() ends a connect() that waits for the cluster", async () => {
+  const cluster = await start({ replicas: 1 });
+  await cluster.stopReplica(0);
+  const waiting = cluster.connect({ connectTimeoutMs: Number.POSITIVE_INFINITY }).catch((error: unknown) => error);
+  await cluster.stop();
+  expect(await waiting).toMatchObject({ code: "CLOSED" });
+});
+
 test("refuses an invalid number of replicas", async () => {
   await expect(start({ replicas: 1.5 })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 });
