@@ -52,9 +52,10 @@ import type { ServiceProxy } from "../session/service-proxy.ts";
 import { checkCall } from "./kv-options.ts";
 import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
 import { ReaderCalls } from "./reader-calls.ts";
-import { type FindScope, transact } from "./transact.ts";
+import { transact } from "./transact.ts";
 import type { Transaction, TransactOptions } from "./transact-types.ts";
 import { Txn } from "./transaction.ts";
+import type { FindScope } from "./tx-object.ts";
 import { cas, type Updated, update } from "./update.ts";
 
 const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new Uint8Array(lengthBytes));
@@ -240,15 +241,17 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    */
   update(key: Key, change: (value: T | null) => T | Promise<T>, options: UpdateOptions = {}): Promise<Updated<T>> {
     checkCall("update", options);
-    return update(this, key, change, options);
+    return update({ kv: this, commands: this.#parts.commands }, key, change, options);
   }
 
   /**
    * Runs a function as a serializable transaction, and returns its result. Through `tx` it reads and writes keys of any
    * namespaces of this connection; other calls are not part of the transaction. All writes take effect at one revision,
    * and only if no key that it read has changed. Otherwise the function runs again, until it succeeds or `timeoutMs`
-   * expires, so it should have no other effects. If it throws, nothing is written. Reads are always linearizable.
-   * @throws ConflictError CONFLICT when a condition of the option `if` is false, even if there are no writes.
+   * expires, so it should have no other effects. If it throws, nothing is written. Reads are always linearizable. There
+   * is no overall timeout by default.
+   * @throws ConflictError CONFLICT when a condition of `tx.put` is false, or one of the option `if`, even if there are
+   *   no writes.
    * @throws UnknownOutcomeError: as for `put`, and never retried. The transaction has committed if the `result` that
    *   `outcome()` returns has `succeeded: true`.
    * @throws QuorateError TXN_TOO_LARGE (above 1,024 reads and conditions, 1,024 writes, or 2 MiB), LEVEL_TOO_LOW, and

@@ -1,38 +1,53 @@
-/** The retry loop of `Kv.update` and `Kv.transact`, with exponential backoff. No error is ever retried. */
+/**
+ * The retry loop of `Kv.update` and `Kv.transact`, with exponential backoff. No error is ever retried.
+ *
+ * Pauses are multiples of a *slot*, the usual duration of an attempt, because callers conflict if their attempts
+ * overlap. The slot at most doubles from one attempt to the next, so one stalled attempt hardly changes it.
+ */
 
-import { QuorateError } from "../../protocol/base/errors.ts";
-import { pause } from "../base/cancelling.ts";
-import type { CallOptions } from "../base/kv-types.ts";
-import type { Clock } from "../base/ports.ts";
+import { aborted, pause, withAnySignal } from "../base/cancelling.ts";
+import type { CallBudget } from "./call-budget.ts";
 
-/** The maximum backoff, as a multiple of an attempt's duration. */
-const PAUSE_TRIES_MAX = 64;
+const FIRST_SLOT_MS_MAX = 250;
+const PAUSE_SLOTS_MAX = 64;
+export const PAUSE_MS_MAX = 10_000;
+/** With less time than this, an attempt would probably end during its write, whose outcome is then unknown. */
+const LAST_ATTEMPT_SLOTS = 1.5;
 
 /**
- * Repeats `attempt` while it returns null, which means that it lost a conflict and wrote nothing. `rest` returns the
- * options for a call, with the time that is left. `contended` names the keys in the error.
- * @throws QuorateError TIMEOUT
+ * Repeats `attempt` while it returns null, which means that it lost a conflict and wrote nothing.
+ * @throws QuorateError TIMEOUT; ABORTED or CLOSED during a pause
  */
 export async function retryOnConflict<R extends object>(
-  clock: Clock,
-  { timeoutMs, signal }: CallOptions,
-  contended: string,
-  attempt: (rest: () => CallOptions) => Promise<R | null>,
+  budget: CallBudget,
+  closing: AbortSignal,
+  attempt: () => Promise<R | null>,
 ): Promise<R> {
-  const endsAt = clock.monotonicMs() + (timeoutMs === undefined ? Number.POSITIVE_INFINITY : timeoutMs);
-  const rest = (): CallOptions =>
-    timeoutMs === undefined ? { signal } : { signal, timeoutMs: Math.max(0, endsAt - clock.monotonicMs()) };
-  for (let lost = 0; ; lost++) {
+  const { clock } = budget;
+  for (let slotMsMax = FIRST_SLOT_MS_MAX; ; ) {
     const begunAt = clock.monotonicMs();
-    if (lost > 0 && begunAt >= endsAt) {
-      const message = `other clients changed ${contended} during each of ${lost} attempts within ${timeoutMs} ms; nothing was written`;
-      throw new QuorateError("TIMEOUT", message, { outcome: "not-executed" });
-    }
-    const result = await attempt(rest);
+    const result = await attempt();
     if (result !== null) return result;
+    budget.conflicts++;
+    const attemptMs = clock.monotonicMs() - begunAt;
+    const slotMs = Math.min(attemptMs, slotMsMax);
+    // A coarse clock can measure 0, which would never double.
+    slotMsMax = 2 * Math.max(1, slotMs);
+    const { leftMs } = budget;
+    const isHopeless = leftMs <= LAST_ATTEMPT_SLOTS * slotMs;
+    const spareMs = Math.max(0, leftMs - 2 * attemptMs) / 2;
+    const windowMs = Math.min(slotMs * Math.min(PAUSE_SLOTS_MAX, 2 ** budget.conflicts), PAUSE_MS_MAX, spareMs);
     // Jitter keeps conflicting clients from retrying together.
-    const tryMs = clock.monotonicMs() - begunAt;
-    const pauseMs = clock.random() * tryMs * Math.min(PAUSE_TRIES_MAX, 2 ** (lost + 1));
-    await pause(clock, Math.min(pauseMs, endsAt - clock.monotonicMs()), signal);
+    await sleep(budget, closing, isHopeless ? Math.min(leftMs, PAUSE_MS_MAX) : clock.random() * windowMs);
+    if (isHopeless || budget.leftMs === 0) throw budget.timedOut({ outcome: "not-executed" });
   }
+}
+
+async function sleep(budget: CallBudget, closing: AbortSignal, ms: number): Promise<void> {
+  const { clock, signal } = budget;
+  const begunAt = clock.monotonicMs();
+  await withAnySignal([signal, closing], (either) => pause(clock, ms, either));
+  budget.pausedMs += clock.monotonicMs() - begunAt;
+  if (closing.aborted) throw closing.reason;
+  if (signal?.aborted) throw aborted(signal);
 }

@@ -2,29 +2,36 @@
 
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
-import type { CallOptions } from "../base/kv-types.ts";
 import type { Commands } from "../commands/commands.ts";
 import { entryAtOf } from "../commands/history.ts";
 import type { Condition } from "../commands/txn-types.ts";
+import type { CallBudget } from "./call-budget.ts";
 
 type Answer = StoreResultOf<"entryAt">;
 
 /** On the wire, this revision means the newest. It is also that of a store that was never written. */
 const NEWEST = 0;
 
+/** The key, with its namespace prefix, has this modRevision; 0n means absent. */
+export type RevisionCondition = Condition<never> & { readonly of: Uint8Array; readonly operand: bigint };
+
+export function atRevision(key: Uint8Array, revision: number): RevisionCondition {
+  return { of: key, whole: true, target: "modRevision", relation: "=", operand: BigInt(revision) };
+}
+
 export class ReadSet {
   /** For each key that was read: it has the same modRevision, or is still absent. */
-  readonly unchanged: Condition<never>[] = [];
+  readonly unchanged: RevisionCondition[] = [];
   /** The errors of failed requests, which the transaction's function may have caught. */
   readonly errors: unknown[] = [];
   readonly #commands: Commands;
-  readonly #rest: () => CallOptions;
+  readonly #budget: CallBudget;
   readonly #values = new Map<string, Promise<Uint8Array | null>>();
   #revision: number | null = null;
 
-  constructor(commands: Commands, rest: () => CallOptions) {
+  constructor(commands: Commands, budget: CallBudget) {
     this.#commands = commands;
-    this.#rest = rest;
+    this.#budget = budget;
   }
 
   /** `key` includes its namespace prefix. Callers share the result, and must not change it. */
@@ -35,11 +42,22 @@ export class ReadSet {
     return value;
   }
 
+  /** Resolves when the reads so far have their values, or their errors are in `errors`. */
+  settled(): Promise<unknown> {
+    return Promise.allSettled(this.#values.values());
+  }
+
+  /** Leaves out the conditions that `unchanged` has too, so that they do not count twice towards the limits. */
+  withoutImplied(conditions: readonly RevisionCondition[]): readonly RevisionCondition[] {
+    if (conditions.length === 0) return conditions;
+    const revisions = new Map(this.unchanged.map(({ of, operand }) => [latin1(of), operand]));
+    return conditions.filter(({ of, operand }) => revisions.get(latin1(of)) !== operand);
+  }
+
   async #fetch(key: Uint8Array): Promise<Uint8Array | null> {
     try {
       const entry = await this.#findEntry(key);
-      const operand = BigInt(entry?.modRevision ?? 0);
-      this.unchanged.push({ of: key, whole: true, target: "modRevision", relation: "=", operand });
+      this.unchanged.push(atRevision(key, entry?.modRevision ?? 0));
       return entry?.value ?? null;
     } catch (error) {
       this.errors.push(error);
@@ -59,7 +77,8 @@ export class ReadSet {
 
   #ask(key: Uint8Array, revision: number): Promise<Answer> {
     // The commit compares only revisions, so it would not notice a value that one replica has made up.
-    const options = { consistency: "linearizable", ...this.#rest() } as const;
-    return this.#commands.read(options, () => ({ type: "getAt", key, revision }) as const, entryAtOf);
+    const options = { consistency: "linearizable", ...this.#budget.rest } as const;
+    const command = () => ({ type: "getAt", key, revision }) as const;
+    return this.#budget.waitFor(this.#commands.read(options, command, entryAtOf));
   }
 }

@@ -11,6 +11,14 @@ export interface Namespace<T> {
   readonly put: (key: Key, value: T) => Promise<Written>;
 }
 
+/** Options of `Transaction.put`. A condition needs the right to read the key. */
+export interface TransactPutOptions extends ExpiryOptions {
+  /** Commit only if the key has this modRevision; 0n means absent. */
+  readonly ifRevision?: bigint | undefined;
+  /** Commit only if the key is absent. */
+  readonly ifAbsent?: boolean | undefined;
+}
+
 /**
  * The argument of the function that `Kv.transact` runs. Each method takes the `Kv` whose prefix and codec apply. Once
  * the function has ended, they fail with INVALID_ARGUMENT.
@@ -19,19 +27,25 @@ export interface Transaction {
   /**
    * Returns the key's value, or null if it is absent. All reads see one revision, and the transaction's earlier writes.
    * A failed request fails the transaction even if you catch its error; a value that the codec rejects does not.
-   * If the function returns before every read has ended, the transaction fails with INVALID_ARGUMENT.
+   * If the function returns before every read has ended, the transaction fails with INVALID_ARGUMENT. A read that
+   * has ended but was never awaited causes a warning.
    */
   get<T>(namespace: Namespace<T>, key: Key): Promise<T | null>;
   /**
    * Writes the key when the transaction commits. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. With
    * `keepTtl`, the value counts twice toward the transaction's size.
+   * @throws ConflictError if the transaction's own earlier write makes `ifAbsent` or `ifRevision` false. Otherwise the
+   *   commit checks these conditions, and `transact` throws.
    */
-  put<T>(namespace: Namespace<T>, key: Key, value: T, options?: ExpiryOptions): void;
+  put<T>(namespace: Namespace<T>, key: Key, value: T, options?: TransactPutOptions): void;
   /** Deletes the key when the transaction commits. */
   delete<T>(namespace: Namespace<T>, key: Key): void;
 }
 
-/** Options of `Kv.transact`. `timeoutMs` covers all attempts; without it, only each request has a timeout. */
+/**
+ * Options of `Kv.transact`. `timeoutMs` covers all attempts; without it, only each request has a timeout. `timeoutMs`
+ * and `signal` end the call also while its function runs.
+ */
 export interface TransactOptions<T = string> extends WriteOptions {
   /**
    * Conditions that must be true at the commit, such as `lock.held`. They use the namespace and codec of the `Kv` whose

@@ -5,35 +5,38 @@
  * 2. Its writes are sent in one command, and only after its function has returned with all reads answered.
  * 3. That command succeeds only if every key that was read is unchanged, and the caller's conditions are true.
  * 4. Another attempt begins only if this one certainly wrote nothing.
+ * 5. After `timeoutMs` or an abort, no such command is sent. A function that still runs is left to end by itself.
  */
 
-import { EMPTY } from "../../protocol/base/bytes.ts";
+import { EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
+import { keyText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, encodeStoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
-import { textOfKey, timeoutOf } from "../base/arguments.ts";
+import { timeoutOf } from "../base/arguments.ts";
+import { aborted, onAbort } from "../base/cancelling.ts";
 import { ConflictError } from "../base/errors.ts";
-import type { Key, WriteOptions } from "../base/kv-types.ts";
-import { checkSurplus, kindOf } from "../base/options.ts";
-import type { Clock } from "../base/ports.ts";
+import { kindOf } from "../base/options.ts";
 import { expected, readResult } from "../base/results.ts";
-import type { Scope } from "../commands/scope.ts";
 import { type Draft, noLease, withOwnBytes } from "../leases/expiring-writes.ts";
-import { checkCall } from "./kv-options.ts";
+import { CallBudget } from "./call-budget.ts";
 import type { KvParts } from "./kv-parts.ts";
 import { retryOnConflict } from "./optimistic-retry.ts";
-import { ReadSet } from "./read-set.ts";
-import type { Namespace, Transaction, TransactOptions } from "./transact-types.ts";
+import { ReadSet, type RevisionCondition } from "./read-set.ts";
+import type { Transaction, TransactOptions } from "./transact-types.ts";
 import { comparisonOf } from "./transaction.ts";
+import { type Attempt, type FindScope, runAttempt } from "./tx-object.ts";
 import { WriteSet } from "./write-set.ts";
 
-/** Returns null for anything but a `Kv` of the transaction's connection. */
-export type FindScope = <T>(namespace: Namespace<T>) => Scope<T> | null;
-
-interface Attempt {
-  readonly reads: ReadSet;
-  readonly writes: WriteSet;
+/** What all attempts of a call share. */
+interface Call {
+  readonly budget: CallBudget;
+  /** The conditions of the option `if`. */
+  readonly required: Comparison[];
+  readonly deadlineMs: number | undefined;
 }
+
+const NAMED_KEYS_MAX = 3;
 
 export async function transact<T, R>(
   parts: KvParts<T>,
@@ -44,130 +47,106 @@ export async function transact<T, R>(
   const { commands, scope } = parts;
   const { if: given = [], deadlineMs, timeoutMs } = options;
   if (timeoutMs !== undefined) timeoutOf(timeoutMs);
-  if (typeof run !== "function") throw invalid(`transact() needs a function, not ${kindOf(run)}`);
+  if (typeof run !== "function")
+    throw new QuorateError("INVALID_ARGUMENT", `transact() needs a function, not ${kindOf(run)}`);
   const required = [given].flat().map((condition) => withOwnBytes(comparisonOf(scope, condition)));
-  const committed = await retryOnConflict(commands.clock, options, "the keys that were read", async (rest) => {
-    const attempt: Attempt = { reads: new ReadSet(commands, rest), writes: new WriteSet() };
+  const budget = new CallBudget(commands.clock, options, "the keys that were read");
+  const committed = await retryOnConflict(budget, commands.service.closing, async () => {
+    const attempt: Attempt = { reads: new ReadSet(commands, budget), writes: new WriteSet() };
     let value: R;
     try {
-      value = await runAttempt(commands.clock, attempt, findScope, run);
+      value = await unlessEnded(budget, attempt.reads, () => runAttempt(commands.clock, attempt, findScope, run));
     } catch (error) {
       // The function may have wrapped that error, or have got a COMPACTED elsewhere, which no retry would cure.
       if (attempt.reads.errors.some((each) => hasCode(each, "COMPACTED"))) return null;
       throw error;
     }
-    return (await commit(parts, attempt, required, { deadlineMs, ...rest() })) ? { value } : null;
+    return (await commit(parts, attempt, { budget, required, deadlineMs })) ? { value } : null;
   });
   return committed.value;
 }
 
-/** Runs the caller's function with a `tx` that fills the attempt's sets, and works only until the function ends. */
-async function runAttempt<R>(
-  clock: Clock,
-  { reads, writes }: Attempt,
-  findScope: FindScope,
-  run: (tx: Transaction) => R | Promise<R>,
-): Promise<R> {
-  let isOpen = true;
-  let pending = 0;
-  const requireScope = <T>(namespace: Namespace<T>): Scope<T> => {
-    if (!isOpen) throw invalid("the transaction has ended; use tx only until the function of transact() returns");
-    const scope = findScope(namespace);
-    if (scope) return scope;
-    throw invalid('the first argument must be a Kv of the transaction\'s connection, as in tx.get(kv, "key")');
-  };
-  const read = async <T>(namespace: Namespace<T>, key: Key): Promise<T | null> => {
-    const scope = requireScope(namespace);
-    const whole = scope.key(key);
-    const written = writes.find(whole);
-    pending++;
-    try {
-      const stored = await (written ? written.value : reads.read(whole));
-      // A copy, because a codec may decode in place.
-      return stored && scope.decode(textOfKey(scope.seen(whole)), new Uint8Array(stored));
-    } finally {
-      // Each read ends in its own pass of the event loop, even of a known key. So the code that awaits it has either
-      // run before the function returns, or the read is still pending. Otherwise a forgotten await could commit half of
-      // the writes.
-      await new Promise<void>((resolve) => clock.turnEnd(resolve));
-      pending--;
-    }
-  };
-  const tx: Transaction = {
-    get(namespace, key, surplus?: unknown) {
-      checkSurplus("tx.get", surplus, "pass options to transact()");
-      const value = read(namespace, key);
-      // If several reads fail together, the function awaits only the first. The others must not end the process.
-      if (isOpen) value.catch(() => undefined);
-      return value;
-    },
-    put(namespace, key, value, options = {}) {
-      checkCall("tx.put", options);
-      writes.put(requireScope(namespace), key, value, options);
-    },
-    delete(namespace, key, surplus?: unknown) {
-      checkSurplus("tx.delete", surplus, "pass conditions to transact()");
-      writes.delete(requireScope(namespace), key);
-    },
-  };
-  try {
-    const value = await run(tx);
-    // A key whose read failed cannot be compared, so a fallback value could overwrite it.
-    if (reads.errors.length > 0) throw reads.errors[0];
-    // As after `keys.forEach(async ...)`: the writes that depend on this read are still missing.
-    if (pending > 0) throw invalid("the function of transact() did not await a tx.get(); nothing was written");
-    return value;
-  } finally {
-    isOpen = false;
-  }
+/** Invariant 5. */
+function unlessEnded<R>(budget: CallBudget, reads: ReadSet, work: () => Promise<R>): Promise<R> {
+  const { clock, signal, leftMs } = budget;
+  if (signal?.aborted) return Promise.reject(aborted(signal));
+  return new Promise<R>((resolve, reject) => {
+    const fail = (error: unknown): void => {
+      end();
+      reject(error);
+    };
+    const expire = async (): Promise<void> => {
+      // Pending reads time out now too, and their errors say more, such as that there is no quorum.
+      await reads.settled();
+      fail(reads.errors[0] ?? budget.timedOut({ outcome: "not-sent" }));
+    };
+    const timer = Number.isFinite(leftMs) ? clock.after(leftMs, () => void expire()) : null;
+    const forget = onAbort(signal, () => fail(aborted(signal)));
+    const end = (): void => {
+      timer?.cancel();
+      forget();
+    };
+    work().finally(end).then(resolve, reject);
+  });
 }
 
 /** Returns false if a key that was read has changed. */
 async function commit<T>(
   { commands, scope, expiring }: KvParts<T>,
-  { reads, writes: { drafts, ttls } }: Attempt,
-  required: Comparison[],
-  options: WriteOptions,
+  { reads, writes }: Attempt,
+  { budget, required, deadlineMs }: Call,
 ): Promise<boolean> {
+  const { drafts, ttls } = writes;
   // Reads alone take effect at their revision, so writers cannot starve them.
   if (drafts.length === 0 && required.length === 0) return true;
+  const options = { deadlineMs, ...budget.rest };
   // A commit that is sent without any time left could only end with an unknown outcome.
-  if (options.timeoutMs === 0)
-    throw new QuorateError("TIMEOUT", "timeoutMs expired before the commit; nothing was written", {
-      outcome: "not-sent",
-    });
-  const conditions = [...reads.unchanged.map((each) => comparisonOf(scope, each)), ...required];
+  if (options.timeoutMs === 0) throw budget.timedOut({ outcome: "not-sent" });
+  const unchanged = reads.unchanged.map((each) => comparisonOf(scope, each));
+  const ofPuts = reads.withoutImplied(writes.conditions);
+  const conditions = [...unchanged, ...required, ...ofPuts.map((each) => comparisonOf(scope, each))];
   if (Math.max(conditions.length, drafts.length) > TXN_LIST_MAX) {
     const has = `${conditions.length} reads and conditions, and ${drafts.length} writes`;
     throw tooLarge(`the transaction has ${has}; the limit for each is ${TXN_LIST_MAX}`);
   }
   // The failure branch tells a false condition from a conflict. So `succeeded` means committed, also in `Kv.outcome`.
-  const failure =
-    required.length === 0 ? [] : [encodeStoreCommand({ type: "txn", conditions: required, success: [], failure: [] })];
+  const checks = ofPuts.length > 0 ? [required, unchanged] : required.length > 0 ? [required] : [];
+  const failure = checks.map((each) => encodeStoreCommand({ type: "txn", conditions: each, success: [], failure: [] }));
   const command: Draft = (leaseFor) => {
     const success = drafts.map((draft) => encodeStoreCommand(draft(leaseFor)));
     return { type: "txn", conditions, success, failure };
   };
   const decode = (result: StoreResult): boolean => {
     const { succeeded, revision, results } = expected("txn")(result);
-    if (succeeded || required.length === 0) return succeeded;
-    if (expected("txn")(readResult(results[0] ?? EMPTY)).succeeded) return false;
-    throw new ConflictError(BigInt(revision), "a condition of the transaction is false; nothing was written");
+    if (succeeded) return true;
+    const [isRequiredTrue = true, isUnchanged = false] = checks.map(
+      (_, at) => expected("txn")(readResult(results[at] ?? EMPTY)).succeeded,
+    );
+    const conflict = (what: string): ConflictError =>
+      new ConflictError(BigInt(revision), `${what} is false; nothing was written`);
+    if (!isRequiredTrue) throw conflict("a condition of the transaction");
+    // A put's key or condition may follow from an outdated read, and be right in the next attempt.
+    if (isUnchanged) throw conflict(`the condition of tx.put() for ${keysText(ofPuts)}`);
+    return false;
   };
   try {
-    if (drafts.length > 0) return await expiring.write(options, { ttls, command }, decode);
-    return await commands.read({ consistency: "linearizable", ...options }, () => command(noLease), decode);
+    return await budget.waitFor(
+      drafts.length > 0
+        ? expiring.write(options, { ttls, command }, decode)
+        : commands.read({ consistency: "linearizable", ...options }, () => command(noLease), decode),
+    );
   } catch (error) {
     throw hasCode(error, "REQUEST_TOO_LARGE") ? tooLarge(`the transaction is too large: ${error.message}`) : error;
   }
 }
 
-function hasCode(error: unknown, code: QuorateError["code"]): error is QuorateError {
-  return error instanceof QuorateError && error.code === code;
+function keysText(conditions: readonly RevisionCondition[]): string {
+  const named = conditions.slice(0, NAMED_KEYS_MAX).map(({ of }) => keyText(latin1(of)));
+  return [...named, ...(conditions.length > named.length ? ["another key"] : [])].join(" or ");
 }
 
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", message);
+function hasCode(error: unknown, code: QuorateError["code"]): error is QuorateError {
+  return error instanceof QuorateError && error.code === code;
 }
 
 function tooLarge(message: string): QuorateError {

@@ -2,9 +2,10 @@
 
 import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { checkExpiry, isPermanent, numberOf } from "../base/arguments.ts";
-import { systemClock } from "../base/clock.ts";
 import type { CallOptions, CasOptions, Entry, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
 import { casResultOf } from "../base/results.ts";
+import type { Commands } from "../commands/commands.ts";
+import { CallBudget } from "./call-budget.ts";
 import type { KvParts } from "./kv-parts.ts";
 import { retryOnConflict } from "./optimistic-retry.ts";
 
@@ -34,7 +35,7 @@ export function cas<T>({ commands, scope, expiring }: KvParts<T>, key: Key, opti
 }
 
 export async function update<T>(
-  kv: Store<T>,
+  { kv, commands }: { readonly kv: Store<T>; readonly commands: Commands },
   key: Key,
   change: (value: T | null) => T | Promise<T>,
   { timeoutMs, signal, ttl, lease, keepTtl }: UpdateOptions,
@@ -43,12 +44,14 @@ export async function update<T>(
   checkExpiry(expiry);
   // Programs rely on the connection's timeout for each request, even with Infinity.
   const limits = { timeoutMs: timeoutMs === Number.POSITIVE_INFINITY ? undefined : timeoutMs, signal };
-  return retryOnConflict(systemClock(), limits, "the key", async (rest) => {
-    const call = rest();
-    const entry = await kv.get(key, call);
+  const budget = new CallBudget(commands.clock, limits, "the key");
+  return retryOnConflict(budget, commands.service.closing, async () => {
+    // The write gets as long as the read, however long `change` takes.
+    const call = budget.rest;
+    const entry = await budget.waitFor(kv.get(key, call));
     const value = await change(entry === null ? null : entry.value);
     const expect = entry?.modRevision ?? "absent";
-    const { swapped, revision } = await kv.cas(key, { expect, value, ...call, ...expiry });
+    const { swapped, revision } = await budget.waitFor(kv.cas(key, { expect, value, ...call, ...expiry }));
     return swapped ? withOptionalJson({ value, revision }) : null;
   });
 }

@@ -1,10 +1,14 @@
 /** The buffered writes of one attempt of `Kv.transact`: the last one of each key, validated and encoded. */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { checkExpiry } from "../base/arguments.ts";
+import { keyText } from "../../protocol/store/refusal-text.ts";
+import { checkExpiry, conditionOf } from "../base/arguments.ts";
+import { ConflictError } from "../base/errors.ts";
 import type { ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Scope } from "../commands/scope.ts";
 import { type Draft, putOperation, withOwnBytes } from "../leases/expiring-writes.ts";
+import { atRevision, type RevisionCondition } from "./read-set.ts";
+import type { TransactPutOptions } from "./transact-types.ts";
 
 interface Write {
   /** Null for a deletion. */
@@ -14,6 +18,8 @@ interface Write {
 }
 
 export class WriteSet {
+  /** Those of `ifAbsent` and `ifRevision`. They stay if a later write replaces their put. */
+  readonly conditions: RevisionCondition[] = [];
   readonly #writes = new Map<string, Write>();
 
   get drafts(): Draft[] {
@@ -29,14 +35,22 @@ export class WriteSet {
     return this.#writes.get(latin1(key));
   }
 
-  put<T>(scope: Scope<T>, key: Key, value: T, { ttl, lease, keepTtl }: ExpiryOptions): void {
+  /** @throws ConflictError if an earlier write of the transaction makes the put's condition false */
+  put<T>(scope: Scope<T>, key: Key, value: T, options: TransactPutOptions): void {
+    const { ttl, lease, keepTtl, ifAbsent, ifRevision } = options;
     let expiry: ExpiryOptions = { ttl, lease, keepTtl };
     checkExpiry(expiry);
-    const earlier = keepTtl && this.find(scope.key(key));
+    const revision = conditionOf({ ifAbsent: ifAbsent || undefined, ifRevision });
+    const earlier = this.find(scope.key(key));
     // Replicas never see the earlier write, so its effect on the expiry is applied here. A deletion leaves none to
     // keep.
-    if (earlier) expiry = earlier.expiry ?? { ttl, lease };
+    if (keepTtl && earlier) expiry = earlier.expiry ?? { ttl, lease };
     const put = withOwnBytes(scope.put(key, value, expiry));
+    if (revision !== null && !earlier) this.conditions.push(atRevision(put.key, revision));
+    else if (revision !== null && !(revision === 0 && earlier?.value === null)) {
+      const why = "the transaction has already written it";
+      throw new ConflictError(0n, `the condition of tx.put() for ${keyText(latin1(put.key))} is false: ${why}`);
+    }
     this.#writes.set(latin1(put.key), { value: put.value, expiry, draft: putOperation(put, expiry) });
   }
 

@@ -239,6 +239,11 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /** @internal */
+  get closing(): AbortSignal {
+    return this.#session.closing;
+  }
+
+  /** @internal */
   get floor(): RevisionFloor {
     return this.#session.floor;
   }

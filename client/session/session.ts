@@ -84,6 +84,7 @@ export class Session {
   /** The address in a change of this view that this session has sent. */
   #expected: { readonly view: number; readonly address: Address } | null = null;
   #closed: Promise<unknown> | null = null;
+  readonly #closing = new AbortController();
 
   /** Begins to connect. The connections outlive the call that opens them, so they belong to no caller. */
   static open(options: SessionOptions): Promise<Session> {
@@ -274,6 +275,11 @@ export class Session {
     return this.#watches.open(wanted, after, news);
   }
 
+  /** Aborts with CLOSED. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
   /** Rejects all pending calls with CLOSED. Resolves when no socket and no timer is left. */
   close(): Promise<unknown> {
     if (this.#closed === null) {
@@ -282,6 +288,7 @@ export class Session {
       this.#requests.close();
       this.#watches.fail(closed());
       this.#polls.close(closed());
+      this.#closing.abort(closed());
     }
     return this.#closed;
   }

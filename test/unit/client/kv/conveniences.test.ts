@@ -63,8 +63,6 @@ describe("kv.update", () => {
       if (calls++ === 0) await numbers.put("n", 10);
       return (value ?? 0) + 1;
     });
-    // The pause between two attempts uses the system's clock.
-    await expect.poll(() => clock.advance(100).then(() => calls)).toBe(2);
     expect(await awaitResult(clock, increment, 100)).toEqual({ value: 11, revision: 2n });
     expect(calls).toBe(2);
   });

@@ -205,6 +205,74 @@ describe("kv.transact", () => {
     expect(await contentsOf(kv)).toEqual({});
   });
 
+  scenario("commits, and warns, if a read has ended but was never awaited", async ({ kv }) => {
+    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+    await kv.transact(async (tx) => {
+      await Promise.all([tx.get(kv, "a"), tx.get(kv, "b").then(String), tx.get(kv, "c").catch(String)]);
+      return tx.get(kv, "d");
+    });
+    expect(warn).not.toHaveBeenCalled();
+    await kv.transact(async (tx) => {
+      const forgotten = tx.get(kv, "user");
+      tx.put(kv, "a", `${await tx.get(kv, "b")} ${JSON.stringify(forgotten)}`);
+    });
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('of "user" was never awaited'), "QuorateWarning"]]);
+    expect(await contentsOf(kv)).toEqual({ a: "null {}" });
+    warn.mockRestore();
+  });
+
+  scenario("checks the conditions of tx.put at the commit, even if a later write replaces the put", async ({ kv }) => {
+    const inner = kv.namespace("in/");
+    const { revision } = await inner.put("a", "first");
+    for (const condition of [{ ifAbsent: true, ttl: 60 }, { ifRevision: revision + 1n }, { ifRevision: 0n }]) {
+      const run = vi.fn(async (tx: Transaction) => {
+        tx.put(kv, "other", `${await tx.get(inner, "a")}`);
+        tx.put(inner, "a", "second", condition);
+        tx.delete(inner, "a");
+      });
+      const error = await kv.transact(run).catch((thrown: unknown) => thrown);
+      expect(error).toBeInstanceOf(ConflictError);
+      expect(error).toMatchObject({ message: expect.stringContaining('tx.put() for "in/a"'), revision });
+      expect(run).toHaveBeenCalledOnce();
+    }
+    await kv.transact((tx) => {
+      tx.put(inner, "a", "second", { ifRevision: revision, ifAbsent: false });
+      tx.put(inner, "b", "new", { ifAbsent: true });
+    });
+    expect(await contentsOf(kv)).toEqual({ "in/a": "second", "in/b": "new" });
+  });
+
+  scenario("runs again if a put's condition is false only because of an outdated read", async ({ kv }) => {
+    const order = (name: string) =>
+      kv.transact(async (tx) => {
+        const id = Number(await tx.get(kv, "last")) + 1;
+        tx.put(kv, "last", `${id}`);
+        tx.put(kv, `order/${id}`, name, { ifAbsent: true });
+      });
+    await Promise.all([order("a"), order("b")]);
+    expect(await contentsOf(kv)).toEqual({ last: "2", "order/1": "a", "order/2": "b" });
+  });
+
+  scenario("judges a put's condition by its own earlier write of the key", async ({ kv }) => {
+    const { revision } = await kv.put("a", "1");
+    await kv.transact((tx) => {
+      tx.delete(kv, "a");
+      expect(() => tx.put(kv, "a", "2", { ifRevision: revision })).toThrow(ConflictError);
+      tx.put(kv, "a", "3", { ifAbsent: true });
+      expect(() => tx.put(kv, "a", "4", { ifAbsent: true })).toThrow(ConflictError);
+    });
+    expect(await contentsOf(kv)).toEqual({ a: "3" });
+  });
+
+  scenario("counts a put's condition only once if it has read the key", async ({ kv }) => {
+    const keys = Array.from({ length: TXN_LIST_MAX }, (_, at) => `${at}`);
+    await kv.transact(async (tx) => {
+      await Promise.all(keys.map((key) => tx.get(kv, key)));
+      for (const key of keys) tx.put(kv, key, "", { ifAbsent: true });
+    });
+    expect(await kv.count()).toBe(TXN_LIST_MAX);
+  });
+
   scenario("outlasts the connection's timeout if its own is Infinity", async ({ kv, cluster, clock }) => {
     const run = (tx: Transaction): void => {
       tx.put(kv, "a", "1");
