@@ -119,11 +119,11 @@ export class Core {
     const { requestTimeoutMs } = context.options;
     const { f, rotation, faultModel } = context.view;
     const record = faultModel === "malicious" ? new LeaderRecord({ f, rotation, requestTimeoutMs }) : null;
-    const suspicion = new Suspicion({ ...context.options, self: context.self, debug: context.debug }, record);
+    const suspicion = new Suspicion(context.allowance, { requestTimeoutMs, debug: context.debug }, record);
     const regency = new Regency(start);
     const milestones = new Milestones(start);
     const voteRecovery = new VoteRecovery(context, milestones, regency, start);
-    const policy = new OrderingPolicy(context, queue, suspicion.timeout, start);
+    const policy = new OrderingPolicy(context, queue, start);
     const ordering = new Ordering(context, policy, regency, milestones, voteRecovery, start);
     const holders = new Holders(context.view);
     const vouching = new Vouching(context, queue, holders, ordering);
@@ -132,7 +132,7 @@ export class Core {
     this.#fetcher = new BatchFetcher(context, regency, ordering.chain, catchUp);
     const wakeTime = new WakeTime(context, ordering, policy, catchUp);
     const synchronization = new Synchronization(context, policy, regency, ordering, catchUp, start);
-    this.#forwarding = new Forwarding(context, queue, holders, ordering, vouching, suspicion, catchUp);
+    this.#forwarding = new Forwarding(context, queue, holders, ordering, vouching, catchUp);
     this.#preVote = new PreVote(context, { regency, ordering, synchronization });
     this.#leaderCrash = new LeaderCrash(context, ordering);
     this.#leaderWatch = new LeaderWatch(context, suspicion, {
@@ -304,7 +304,7 @@ export class Core {
       }
       case "progress":
         if (!memberOf(this.#context.view, input.from)) return;
-        this.#suspicion.timeout.heard(input.from, this.#context.nowUs);
+        this.#context.allowance.heard(input.from, this.#context.nowUs);
         this.#preVote.heard(input.from);
         this.#context.arrivals.progressed(input.from, input.progress);
         this.#context.tell((part) => part.onProgress?.(input.from, input.progress));
@@ -358,8 +358,7 @@ export class Core {
         this.#leaderCrash.refused(input.peer);
         return;
       case "diskProbed":
-        // The stall that has ended was probably the cause of a slow leader change too.
-        if (this.#context.writes.endProbe(this.#context.nowUs)) this.#context.slowChange = null;
+        this.#context.allowance.probeEnded(this.#context.nowUs);
         return;
       case "viewLink":
         this.#voteRecovery.viewOver();
@@ -395,7 +394,7 @@ export class Core {
     const { senders } = ROUTES[message.type];
     if (senders === "view" || senders === "members") {
       if (!memberOf(this.#context.view, from)) return reject("ignore", "NOT_A_MEMBER");
-      if (message.view === this.#context.view.id) this.#suspicion.timeout.heard(from, this.#context.nowUs);
+      if (message.view === this.#context.view.id) this.#context.allowance.heard(from, this.#context.nowUs);
       else if (senders === "view") return null;
     }
     switch (message.type) {
@@ -540,7 +539,7 @@ export class Core {
 
   #timers(): void {
     this.#timersAtUs = this.#context.nowUs;
-    if (this.#context.writes.beginProbe(this.#timersAtUs)) this.#context.emit({ type: "probeDisk" });
+    if (this.#context.allowance.beginsProbe(this.#timersAtUs)) this.#context.emit({ type: "probeDisk" });
     this.#context.tell((part) => part.onTimers?.());
   }
 

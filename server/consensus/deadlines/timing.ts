@@ -97,8 +97,6 @@ export const TIMES_T = {
 export const SMALL_BYTES = 1_400;
 /** A small request with its envelope and header. */
 export const SMALL_ENTRY_BYTES = 2_048;
-/** T grows to at most 32 times its initial value. */
-export const DOUBLINGS_MAX = 5;
 /**
  * An overrun or a slow leader change counts for this many times its length, so that a faulty leader cannot profit from
  * it for ever.

@@ -26,11 +26,10 @@ import type { PendingRequest } from "../queue/client-queue.ts";
 import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { distanceAllowanceUs, roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import { LinkBudget } from "../state/link-budget.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
-import type { Suspicion } from "../suspicion/suspicion.ts";
+import { distanceAllowanceUs, roundTripUs } from "../state/measurements.ts";
 import { Announcer, isAnnounced } from "./announcer.ts";
 import { MissingRequests } from "./missing-requests.ts";
 import { ForwardScheduler } from "./scheduler.ts";
@@ -65,7 +64,6 @@ export class Forwarding implements Listener {
   readonly #queue: RequestQueue;
   readonly #ordering: Ordering;
   readonly #vouching: Vouching;
-  readonly #suspicion: Suspicion;
   readonly #holders: Holders;
   readonly #members: ReadonlyMap<ReplicaId, Correspondent>;
 
@@ -75,7 +73,6 @@ export class Forwarding implements Listener {
     holders: Holders,
     ordering: Ordering,
     vouching: Vouching,
-    suspicion: Suspicion,
     catchUp: { readonly behind: boolean },
   ) {
     this.#context = context;
@@ -83,7 +80,6 @@ export class Forwarding implements Listener {
     this.#holders = holders;
     this.#ordering = ordering;
     this.#vouching = vouching;
-    this.#suspicion = suspicion;
     this.firstForwards = new ForwardScheduler(new LinkBudget(context, "forward"));
     this.#laterForwards = new ForwardScheduler(new LinkBudget(context, "forwardAgain"));
     this.announcer = new Announcer(context, queue, ordering);
@@ -266,7 +262,7 @@ export class Forwarding implements Listener {
 
   onTimers(): void {
     const { nowUs, view, requestTimeoutUs, self, links } = this.#context;
-    const leaderTimeoutUs = this.#suspicion.timeout.doubledUs;
+    const leaderTimeoutUs = this.#context.allowance.timeoutUs;
     const leads = this.#ordering.acting === self;
     // These come before the backstop, so they do not grow with leader changes.
     const times = {

@@ -9,19 +9,17 @@ import type { Ordering } from "../agreement/ordering.ts";
 import type { Regency } from "../agreement/regency.ts";
 import type { Synchronization } from "../agreement/synchronization.ts";
 import { Backstop } from "../deadlines/backstop.ts";
-import type { Allowance } from "../deadlines/decision.ts";
 import { cutOff, type Period } from "../deadlines/period.ts";
 import type { Reason } from "../deadlines/reasons.ts";
-import { SLOWNESS_KEPT_TIMES, TIMES_T } from "../deadlines/timing.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
 import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
-import { KEPT_TIMES, SLOWNESS_US_MAX } from "../state/journal-writes.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
+import { roundTripUs, transferOf } from "../state/measurements.ts";
 import { Inclusion } from "../suspicion/inclusion.ts";
 import type { Suspicion, Waiting } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
@@ -38,8 +36,7 @@ export interface Watched {
   readonly catchUp: { readonly behind: boolean; readonly lags: boolean; readonly provable: number };
 }
 
-type RequestWaits = Pick<Waiting, "requestSinceUs" | "passedOver" | "backstopExpired"> &
-  Pick<Allowance, "requestsFromUs">;
+type RequestWaits = Pick<Waiting, "requestSinceUs" | "passedOver" | "backstopExpired" | "requestsFromUs">;
 
 export class LeaderWatch implements Listener {
   readonly #context: CoreContext;
@@ -47,9 +44,6 @@ export class LeaderWatch implements Listener {
   readonly #parts: Watched;
   readonly #backstop: Backstop;
   readonly #inclusion: Inclusion;
-  #regencySinceUs = 0;
-  /** When this replica last wanted no leader change. */
-  #stayedUs = 0;
   #draining = false;
   #handovers = 0;
 
@@ -72,7 +66,7 @@ export class LeaderWatch implements Listener {
   // ---- requesting a leader change
 
   onTimers(): void {
-    const { nowUs, self } = this.#context;
+    const { nowUs, self, allowance } = this.#context;
     const { ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
     const { acting } = ordering;
     // An observer is not a member, and has no say in leader changes.
@@ -80,15 +74,10 @@ export class LeaderWatch implements Listener {
     // This replica must propose or send the SYNC, but may have done so before a restart, and must not contradict that.
     // Only it knows this, so it resigns instead of letting the others wait for a timeout.
     if (ordering.obstructs) synchronization.leaveRegency();
-    const { tookUs = 0, untilUs = 0 } = this.#context.slowChange ?? {};
-    const movedUs = Math.max(this.#regencySinceUs, ordering.chain.running.sinceUs);
-    // A slow leader change extends the deadlines. A hung leader brings no fast instance that would end this, so it must
-    // also expire.
-    if (nowUs >= Math.min(untilUs, movedUs + KEPT_TIMES * tookUs)) this.#context.slowChange = null;
-    const { requestsFromUs, ...requestWaits } = this.#judgeRequests();
-    // This replica has already asked for another regency. `#stayedUs` now stands still, and so times the leader change.
+    allowance.tick(nowUs, { roundTripUs: roundTripUs(this.#context), wantsChange: this.#leaving });
+    // The backstop charges the acting leader also while this replica waits for a leader change.
+    const requestWaits = this.#judgeRequests();
     if (this.#leaving) return;
-    this.#stayedUs = nowUs;
     const unproven = ordering.unprovenClients.length > 0;
     const reason = this.#suspicion.verdict({
       nowUs,
@@ -104,14 +93,9 @@ export class LeaderWatch implements Listener {
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
-      allowance: {
-        // A proposal that is held for its requests has arrived, and needs no more time.
-        transfer: unproven ? cutOff(this.#transfer, ordering.proposedSinceUs ?? nowUs) : this.#transfer,
-        // The cluster needs only a quorum's disks, so their speed does not excuse a slower one.
-        diskUs: diskAllowanceUs(this.#context, synchronization.synchronizerLags ? 0 : undefined),
-        distanceUs: distanceAllowanceUs(this.#context),
-        requestsFromUs,
-      },
+      // A proposal that is held for its requests has arrived, and needs no more time.
+      transfer: unproven ? cutOff(this.#transfer, ordering.proposedSinceUs ?? nowUs) : this.#transfer,
+      lagsBehindQuorum: synchronization.synchronizerLags,
     });
     if (reason) this.onLeaderFailed(reason);
   }
@@ -121,8 +105,7 @@ export class LeaderWatch implements Listener {
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
     const { instance: decided } = ordering.chain.lastDecided;
-    // The 0 leaves out slow leader changes, which faulty members can prolong. They must not extend the backstop.
-    const allowanceUs = diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context);
+    const allowanceUs = this.#context.allowance.forBackstopUs(nowUs);
     const situation = { nowUs, acting: ordering.acting, allowanceUs, decided, provable: catchUp.provable };
     const backstopExpired = this.#backstop.hasExpired(confirmed, situation);
     // The leader may have to fetch the other large requests first.
@@ -159,11 +142,7 @@ export class LeaderWatch implements Listener {
     // Nobody else sees the synchronizer's fetch. A SYNC carries one of the last two batches, so allow for the largest.
     const batches = [...running.candidates.values(), ...(previous?.candidates.values() ?? [])];
     const bytes = Math.max(0, ...batches.map((candidate) => candidate.bytes.length));
-    const fromUs = this.#regencySinceUs;
-    const untilUs = fromUs + this.#context.arrivals.transferUs(bytes);
-    return transfer && transfer.fromUs > untilUs + this.#suspicion.timeout.doubledUs
-      ? transfer
-      : { fromUs, untilUs: Math.max(untilUs, transfer?.untilUs ?? 0) };
+    return this.#context.allowance.transferAfterChange(transfer, bytes);
   }
 
   onLeaderFailed(reason: Reason): void {
@@ -187,10 +166,8 @@ export class LeaderWatch implements Listener {
 
   /** Delays measured while catching up say nothing about the leader. */
   onDecided(led: LedInstance | null): void {
-    const { nowUs, requestTimeoutUs } = this.#context;
-    const proposal = this.#parts.ordering.chain.previous?.round.proposal;
-    // A fast instance shows that a quorum's disks are fast again. Longer deadlines would now only protect a bad leader.
-    if (proposal && nowUs - proposal.sinceUs < requestTimeoutUs) this.#context.slowChange = null;
+    const { nowUs, allowance } = this.#context;
+    allowance.decided(nowUs, this.#parts.ordering.chain.previous?.round.proposal?.sinceUs ?? null);
     this.#inclusion.decided(nowUs);
     this.#suspicion.decided(nowUs, this.#parts.catchUp.behind ? null : led);
   }
@@ -209,15 +186,8 @@ export class LeaderWatch implements Listener {
    */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
-    const { nowUs, requestTimeoutUs, slowChange } = this.#context;
-    // STOPs are journaled before they are sent, so the wait for a quorum of them measures the others' disks. Without
-    // it, members with fast disks would replace every leader of a slow quorum. Waiting for an absent member does not
-    // count.
-    const sinceUs = Math.max(this.#stayedUs, ordering.chain.running.sinceUs, this.#suspicion.timeout.returnedUs);
-    const tookUs = Math.min(SLOWNESS_US_MAX, nowUs - sinceUs);
-    if (tookUs > (slowChange?.tookUs ?? requestTimeoutUs))
-      this.#context.slowChange = { tookUs, untilUs: nowUs + SLOWNESS_KEPT_TIMES * tookUs };
-    this.#regencySinceUs = this.#stayedUs = nowUs;
+    const { nowUs, allowance } = this.#context;
+    allowance.regencyInstalled(nowUs);
     this.#inclusion.leaderChanged(nowUs);
     this.#suspicion.regencyInstalled(nowUs, catchUp.behind || caution.begins ? null : failed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });

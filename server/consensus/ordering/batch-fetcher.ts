@@ -9,9 +9,9 @@ import { PACED_BATCH_BYTES_MIN, type Progress } from "../../../protocol/ordering
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Chain } from "../agreement/chain.ts";
 import type { Regency } from "../agreement/regency.ts";
-import { BATCH_FETCH_RETRY_US, fetchRetryUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
+import { BATCH_FETCH_RETRY_US, fetchRetryUs } from "../state/measurements.ts";
 
 /** `asked` is the attempt number, starting at 0, and selects the source. */
 type BatchFetch = Readonly<{ digest: Digest; asked: number; source: ReplicaId; atUs: number }>;

@@ -28,6 +28,6 @@ export function capacityOf(context: CoreContext): Capacity {
   return {
     windowBytes: () => ofQuorum((windowBytes) => windowBytes),
     congested: () => ofQuorum((windowBytes, queuedBytes) => windowBytes - queuedBytes) <= 0,
-    syncUs: () => context.writes.syncUs(context.nowUs),
+    syncUs: () => context.allowance.syncUs(context.nowUs),
   };
 }

@@ -90,8 +90,8 @@ export class ElapsedTime {
   }
 
   /**
-   * A batch cannot report its own transfer time (`excusedMs`, allowance.ts), so followers count at most 1 s of that as
-   * unreported.
+   * A batch cannot report its own transfer time (`excusedMs`, state/measurements.ts), so followers count at most 1 s of
+   * that as unreported.
    */
   decided(elapsedMs: number, { own, excusedMs = 0 }: { readonly own: boolean; readonly excusedMs?: number }): void {
     this.#moveOn();

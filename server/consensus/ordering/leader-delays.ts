@@ -10,9 +10,9 @@ import type { BatchProposal, RunningInstance } from "../agreement/running-instan
 import { overlapUs } from "../deadlines/period.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { diskAllowanceUs, roundTripUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
+import { roundTripUs, transferOf } from "../state/measurements.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 
 export class LeaderDelays implements Listener {
@@ -29,7 +29,7 @@ export class LeaderDelays implements Listener {
   }
 
   onProposal({ candidate }: BatchProposal): void {
-    const { nowUs, executionUs } = this.#context;
+    const { nowUs, executionUs, allowance } = this.#context;
     const { running, previous } = this.#chain;
     running.round.executionUs = executionUs;
     const waitingSinceUs = this.#waitingSinceUs(candidate.batch.requests, nowUs, running.sinceUs);
@@ -39,8 +39,7 @@ export class LeaderDelays implements Listener {
     // The last instance's votes show how long messages take, the PROPOSE too.
     const votingUs = running.sinceUs - (previous?.round.proposal?.sinceUs ?? running.sinceUs);
     const excusedUs =
-      overlapUs(transferOf(this.#context, running), sinceUs, nowUs) +
-      Math.max(votingUs, diskAllowanceUs(this.#context));
+      overlapUs(transferOf(this.#context, running), sinceUs, nowUs) + Math.max(votingUs, allowance.diskUs(nowUs));
     this.#suspicion.proposedAfter(Math.max(0, nowUs - sinceUs - excusedUs));
   }
 
@@ -68,7 +67,7 @@ export class LeaderDelays implements Listener {
       requests: requests.length,
       bytes: proposal.candidate.bytes.length,
       transferUs: overlapUs(transferOf(this.#context, decided), 0, this.#context.nowUs),
-      diskUs: diskAllowanceUs(this.#context),
+      diskUs: this.#context.allowance.diskUs(this.#context.nowUs),
       roundTripUs: () => roundTripUs(this.#context),
     };
   }

@@ -12,13 +12,12 @@ import { allowsEarly } from "../agreement/proposal.ts";
 import type { Start } from "../agreement/restart.ts";
 import type { Candidate, RunningInstance } from "../agreement/running-instance.ts";
 import { SYNC_INTERVAL_US } from "../agreement/stop-data-collector.ts";
-import type { LeaderTimeout } from "../deadlines/leader-timeout.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { BATCH_FETCH_RETRY_US, excusedUs, roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { InputOf } from "../state/contract.ts";
 import type { Listener } from "../state/listener.ts";
+import { BATCH_FETCH_RETRY_US, excusedUs, roundTripUs } from "../state/measurements.ts";
 import { AgreedTime } from "./agreed-time.ts";
 import { Batching } from "./batching.ts";
 import { capacityOf } from "./capacity.ts";
@@ -30,7 +29,6 @@ export class OrderingPolicy implements Policy, Listener {
   readonly batching: Batching;
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
-  readonly #timeout: LeaderTimeout;
   /** The last journaled instance at startup. The next batches may predate the restart, and so have old timestamps. */
   readonly #journaledAtStart: number;
   /** The requests of the batches that await execution. */
@@ -41,10 +39,9 @@ export class OrderingPolicy implements Policy, Listener {
   /** The earliest wall-clock time at which the next batch may have been proposed. */
   #sinceWallMs: number;
 
-  constructor(context: CoreContext, queue: RequestQueue, timeout: LeaderTimeout, start: Start) {
+  constructor(context: CoreContext, queue: RequestQueue, start: Start) {
     this.#context = context;
     this.#queue = queue;
-    this.#timeout = timeout;
     this.#journaledAtStart = start.newest?.instance ?? 0;
     this.#lastMs = this.#sinceWallMs = start.lastDecided.timestampMs;
     this.agreedTime = new AgreedTime(context, this.#lastMs);
@@ -102,7 +99,7 @@ export class OrderingPolicy implements Policy, Listener {
   }
 
   timeoutUs(step: "stopAgain" | "selection"): number {
-    return this.#timeout.doubledUs * TIMES_T[step];
+    return this.#context.allowance.timeoutUs * TIMES_T[step];
   }
 
   mayRepeat(type: "SYNC" | "BATCH", to: ReplicaId, bytes: number, sentUs: number): boolean {

@@ -1,7 +1,7 @@
 /**
  * What the parts of the core share, beyond what agreement needs:
  * - the options, the wall clock, and the effects of the running step;
- * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `writes`,
+ * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `allowance`,
  *   `repeats`, `clocks`);
  * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `wakeMs`, `executedMs`,
  *   `viewAt` and `links`;
@@ -13,11 +13,11 @@ import type { Message } from "../../../protocol/ordering/messages.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 import { AgreementContext, type AgreementOptions } from "../agreement/context.ts";
+import { LeaderAllowance } from "../deadlines/leader-allowance.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import { Arrivals } from "./arrivals.ts";
 import { Clocks } from "./clocks.ts";
 import type { Authenticate, ConsensusOptions, Effect, LinkFacts, Settled, Ticket } from "./contract.ts";
-import { JournalWrites } from "./journal-writes.ts";
 import { Repeats } from "./link-budget.ts";
 import type { Listener } from "./listener.ts";
 
@@ -54,12 +54,10 @@ export class CoreContext extends AgreementContext {
   readonly priorityBytesMax: number;
   readonly links: () => LinkFacts | null;
   readonly arrivals: Arrivals;
-  readonly writes = new JournalWrites();
+  readonly allowance: LeaderAllowance;
   readonly repeats: Repeats = new Repeats(this);
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];
-  /** A recent leader change whose STOPs took longer than T, although no member was absent. A fast instance ends it. */
-  slowChange: { readonly tookUs: number; readonly untilUs: number } | null = null;
   /** Execution time of the last batch, an estimate of how long the leader is busy before its next proposal. */
   executionUs = 0;
   /** The wall clock, with `clockCorrectionMs` applied. */
@@ -84,6 +82,7 @@ export class CoreContext extends AgreementContext {
     this.priorityBytesMax = Math.min(batchBytesMax, (this.linkBytesPerSMin * this.requestTimeoutUs) / 1e6);
     this.links = options.links;
     this.arrivals = new Arrivals(this, this.linkBytesPerSMin);
+    this.allowance = new LeaderAllowance({ ...options.options, self: options.self, link: this.arrivals });
     this.clocks = new Clocks({ view: options.view, toleranceMs: clockDriftMs / 2 });
   }
 
@@ -109,12 +108,12 @@ export class CoreContext extends AgreementContext {
   }
 
   emit(effect: Effect): void {
-    if (effect.type === "journal") this.writes.begin(effect.ticket, this.nowUs);
+    if (effect.type === "journal") this.allowance.syncBegan(effect.ticket, this.nowUs);
     this.#effects.push(effect);
   }
 
   override journaled(ticket: Ticket): void {
-    this.writes.end(ticket, this.nowUs);
+    this.allowance.syncEnded(ticket, this.nowUs);
     super.journaled(ticket);
   }
 

@@ -16,7 +16,7 @@ export interface LedInstance {
   readonly startedUs: number | null;
   readonly requests: number;
   readonly bytes: number;
-  /** The time that the slowest allowed link and the local disk would explain (allowance.ts). */
+  /** The time that the slowest allowed link and the local disk would explain (leader-allowance.ts). */
   readonly transferUs?: number;
   readonly diskUs?: number;
   /** The round trip to a typical member. Called only while no other leader has been measured. */

@@ -1,13 +1,14 @@
 /**
  * Decides when to stop waiting for a leader: at a missed deadline (protocol section 5, "Deadlines"), or for an early
  * reason ("Early reasons" and "Rotating leaders"). The guarantees rest on the deadlines alone, so those are judged
- * first.
+ * first. How long each deadline is, `LeaderAllowance` decides.
+ *
+ * Invariant: only the time since the leader began to lead counts, so no leader is blamed for an earlier one.
  */
 
 import type { DebugLog } from "../../../protocol/base/debug-log.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { DecisionDeadline, type Waits } from "../deadlines/decision.ts";
-import { LeaderTimeout, type LeaderTimeoutOptions } from "../deadlines/leader-timeout.ts";
+import type { LeaderAllowance, Wait } from "../deadlines/leader-allowance.ts";
 import { overlapUs } from "../deadlines/period.ts";
 import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
@@ -15,7 +16,19 @@ import type { LedInstance } from "../state/listener.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import type { LeaderRecord } from "./leader-record.ts";
 
-export interface Waiting extends Waits {
+/** What waits for the leader, and since when. */
+export interface Waiting extends Pick<Wait, "transfer" | "lagsBehindQuorum"> {
+  readonly nowUs: number;
+  readonly synced: boolean;
+  readonly acting: ReplicaId;
+  readonly requestSinceUs: number | null;
+  /** `Wait.excusedUntilUs` for the waiting requests. */
+  readonly requestsFromUs: number;
+  readonly proposedSinceUs: number | null;
+  /** Since when the service has wanted a batch. */
+  readonly wantedSinceUs: number | null;
+  /** True while a restarted replica abstains. The leader must then order more instances, even empty ones. */
+  readonly abstaining: boolean;
   readonly leading: boolean;
   /** True while this replica is catching up. Its waiting requests then say nothing about the leader. */
   readonly behind: boolean;
@@ -27,15 +40,20 @@ export interface Waiting extends Waits {
 }
 
 export class Suspicion {
-  readonly timeout: LeaderTimeout;
-  readonly #decision: DecisionDeadline;
+  readonly #allowance: LeaderAllowance;
   readonly #monitor: LeaderMonitor;
   readonly #record: LeaderRecord | null;
   readonly #debug: DebugLog;
+  #regencySinceUs: number | null = null;
+  #turnSinceUs = 0;
+  #decidedUs = 0;
 
-  constructor(options: LeaderTimeoutOptions & { readonly debug?: DebugLog }, record: LeaderRecord | null) {
-    this.timeout = new LeaderTimeout(options);
-    this.#decision = new DecisionDeadline(this.timeout);
+  constructor(
+    allowance: LeaderAllowance,
+    options: { readonly requestTimeoutMs: number; readonly debug?: DebugLog },
+    record: LeaderRecord | null,
+  ) {
+    this.#allowance = allowance;
     this.#monitor = new LeaderMonitor(options.requestTimeoutMs);
     this.#record = record;
     this.#debug = options.debug;
@@ -54,21 +72,19 @@ export class Suspicion {
   }
 
   decided(nowUs: number, led: LedInstance | null): void {
-    this.#decision.decided(nowUs);
-    this.timeout.decided();
+    this.#decidedUs = nowUs;
     // Only rotating leaders have a record. A batch from a SYNC or a peer's log says nothing about a leader's speed.
     if (!led || !this.#record) return;
     const { startedUs } = led;
-    this.#record.led(led, startedUs === null ? null : nowUs - Math.max(startedUs, this.#decision.leaderSinceUs), nowUs);
+    this.#record.led(led, startedUs === null ? null : nowUs - Math.max(startedUs, this.#leaderSinceUs), nowUs);
   }
 
   handedOver(nowUs: number): void {
-    this.#decision.handedOver(nowUs);
+    this.#turnSinceUs = nowUs;
   }
 
   regencyInstalled(nowUs: number, failed: ReplicaId | null): void {
-    this.#decision.regencyInstalled(nowUs);
-    this.timeout.installed();
+    this.#regencySinceUs = nowUs;
     this.#monitor.leaderChanged();
     if (failed !== null) this.#record?.failed(failed);
   }
@@ -79,17 +95,22 @@ export class Suspicion {
     return reason;
   }
 
-  #describe({ nowUs, acting, requestSinceUs, proposedSinceUs, wantedSinceUs, allowance }: Waiting): object {
+  get #leaderSinceUs(): number {
+    return Math.max(this.#regencySinceUs ?? 0, this.#turnSinceUs);
+  }
+
+  #describe(waiting: Waiting): object {
+    const { nowUs, acting, requestSinceUs, proposedSinceUs, wantedSinceUs, transfer } = waiting;
     const toMs = (us: number): number => Math.round(us / 1_000);
     const ageMs = (sinceUs: number | null): number | null => (sinceUs === null ? null : toMs(nowUs - sinceUs));
     return {
       leader: acting,
-      timeoutMs: toMs(this.timeout.doubledUs),
+      timeoutMs: toMs(this.#allowance.timeoutUs),
       waitedMs: { request: ageMs(requestSinceUs), proposal: ageMs(proposedSinceUs), batch: ageMs(wantedSinceUs) },
       allowanceMs: {
-        transfer: toMs(overlapUs(allowance.transfer, 0, nowUs)),
-        disk: toMs(allowance.diskUs),
-        distance: toMs(allowance.distanceUs),
+        transfer: toMs(overlapUs(transfer, 0, nowUs)),
+        disk: toMs(this.#allowance.diskUs(nowUs, waiting)),
+        distance: toMs(this.#allowance.distanceUs),
       },
     };
   }
@@ -97,7 +118,7 @@ export class Suspicion {
   #findReason(waiting: Waiting): Reason | null {
     // A leader that is merely slow does not resign, because the next one would be no faster.
     if (waiting.backstopExpired && !waiting.leading) return "BACKSTOP_OVERDUE";
-    const overdue = this.#decision.missed(waiting, { onProbation: this.isOnProbation(waiting.acting) });
+    const overdue = this.#missedDeadline(waiting);
     // The early reasons judge proposals, and none can come before the SYNC.
     if (overdue !== null || !waiting.synced) return overdue;
     // A leader that ignores one client meets the decision deadline, and calls time out long before the backstop.
@@ -109,16 +130,38 @@ export class Suspicion {
     return slow ? "SLOW_LEADER" : null;
   }
 
-  #isSlowIn(record: LeaderRecord, { nowUs, acting, allowance }: Waiting): boolean {
-    const { transfer, distanceUs, diskUs } = allowance;
-    const sendingUs = overlapUs(transfer, this.#decision.leaderSinceUs, nowUs) - distanceUs - diskUs;
+  #missedDeadline(waiting: Waiting): Reason | null {
+    const { nowUs, acting: leader, transfer, lagsBehindQuorum, requestSinceUs } = waiting;
+    // After a start, waits count from the first check. Counted from time zero, they would be overdue at once.
+    this.#regencySinceUs ??= nowUs;
+    const onProbation = this.isOnProbation(leader);
+    const isLate = (sinceUs: number | null, details?: Partial<Wait>): boolean => {
+      if (sinceUs === null) return false;
+      const wait = { leader, sinceUs: Math.max(sinceUs, this.#leaderSinceUs), onProbation, transfer, lagsBehindQuorum };
+      return this.#allowance.isLate({ duty: "decision", excusedUntilUs: 0, ...wait, ...details }, nowUs);
+    };
+    // Nothing can be proposed before the SYNC, so that is all that the acting leader owes.
+    if (!waiting.synced) return isLate(0, { duty: "sync", sinceUs: this.#regencySinceUs }) ? "NO_SYNC" : null;
+    // Each decision restarts this wait, so that a backlog does not depose a working leader. One that decides only other
+    // requests is caught by the inclusion rule and the backstop.
+    const requestUs = requestSinceUs === null ? null : Math.max(requestSinceUs, this.#decidedUs);
+    if (isLate(requestUs, { excusedUntilUs: waiting.requestsFromUs })) return "REQUEST_OVERDUE";
+    if (isLate(waiting.proposedSinceUs)) return "PROPOSAL_OVERDUE";
+    if (isLate(waiting.wantedSinceUs)) return "BATCH_OVERDUE";
+    // Probation does not apply to abstention, because a leader orders these empty batches only with its heartbeats.
+    return waiting.abstaining && isLate(this.#decidedUs, { onProbation: false }) ? "BATCH_OVERDUE" : null;
+  }
+
+  #isSlowIn(record: LeaderRecord, { nowUs, acting, transfer }: Waiting): boolean {
+    const allowance = this.#allowance;
+    const sendingUs = overlapUs(transfer, this.#leaderSinceUs, nowUs) - allowance.distanceUs - allowance.diskUs(nowUs);
     return record.isSlow(acting) || record.sendsTooLong(acting, sendingUs);
   }
 
-  #holdsTooLong({ nowUs, acting, unprovenSinceUs, allowance }: Waiting): boolean {
-    const sinceUs = Math.max(unprovenSinceUs ?? nowUs, this.#decision.leaderSinceUs);
+  #holdsTooLong({ nowUs, acting, unprovenSinceUs, transfer }: Waiting): boolean {
+    const sinceUs = Math.max(unprovenSinceUs ?? nowUs, this.#leaderSinceUs);
     // A client causes this wait, so allow only the batch's actual transfer time, not the worst case.
-    const arrivedInUs = overlapUs(allowance.transfer, 0, sinceUs);
-    return nowUs - sinceUs >= this.timeout.timeoutOfUs(acting, nowUs) * TIMES_T.unproven + arrivedInUs;
+    const arrivedInUs = overlapUs(transfer, 0, sinceUs);
+    return nowUs - sinceUs >= this.#allowance.timeoutOfUs(acting, nowUs) * TIMES_T.unproven + arrivedInUs;
   }
 }

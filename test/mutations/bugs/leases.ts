@@ -98,8 +98,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "4: a leader that owes the service a batch for 2 T is replaced",
     foundBy: "test/unit/consensus/ordering/wake-time.test.ts",
-    file: "server/consensus/deadlines/decision.ts",
-    find: "isLate(wantedSinceUs, decision) ||",
+    file: "server/consensus/suspicion/suspicion.ts",
+    find: 'if (isLate(waiting.wantedSinceUs)) return "BATCH_OVERDUE";',
     replace: "",
   },
   {

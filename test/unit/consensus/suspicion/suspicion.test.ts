@@ -1,11 +1,35 @@
 import { describe, expect, it } from "vitest";
+import { LeaderAllowance } from "../../../../server/consensus/deadlines/leader-allowance.ts";
+import { Arrivals } from "../../../../server/consensus/state/arrivals.ts";
 import type { LedInstance } from "../../../../server/consensus/state/listener.ts";
 import { LeaderRecord } from "../../../../server/consensus/suspicion/leader-record.ts";
-import { Suspicion, type Waiting } from "../../../../server/consensus/suspicion/suspicion.ts";
+import { Suspicion as Bare, type Waiting } from "../../../../server/consensus/suspicion/suspicion.ts";
 
 const T_US = 1_000_000;
 const START_US = 5_000_000;
 const TIMES = { self: 3, requestTimeoutMs: T_US / 1000, statusIntervalMs: 250 };
+
+/** Also passes the events to its allowance, as the core does. Leader changes take no time. */
+class Suspicion extends Bare {
+  readonly allowance: LeaderAllowance;
+
+  constructor(times: typeof TIMES, record: LeaderRecord | null) {
+    const allowance = new LeaderAllowance({ ...times, link: new Arrivals({ nowUs: 0 }, 1_000_000) });
+    super(allowance, times, record);
+    this.allowance = allowance;
+  }
+
+  override decided(nowUs: number, led: LedInstance | null): void {
+    this.allowance.decided(nowUs, null);
+    super.decided(nowUs, led);
+  }
+
+  override regencyInstalled(nowUs: number, failed: number | null): void {
+    this.allowance.tick(nowUs, { roundTripUs: 0, wantsChange: false });
+    this.allowance.regencyInstalled(nowUs);
+    super.regencyInstalled(nowUs, failed);
+  }
+}
 
 const IDLE: Omit<Waiting, "nowUs"> = {
   synced: true,
@@ -19,7 +43,9 @@ const IDLE: Omit<Waiting, "nowUs"> = {
   behind: false,
   wantedSinceUs: null,
   abstaining: false,
-  allowance: { transfer: null, diskUs: 0, distanceUs: 0, requestsFromUs: 0 },
+  transfer: null,
+  requestsFromUs: 0,
+  lagsBehindQuorum: false,
 };
 
 /** Judged at `START_US`, and again this much later. */
@@ -129,12 +155,13 @@ describe("a replica's leader failure detector", () => {
     const suspicion = new Suspicion(TIMES, null);
     suspicion.regencyInstalled(START_US, null);
     suspicion.regencyInstalled(START_US, null);
-    expect(suspicion.timeout.doubledUs).toBe(2 * T_US);
+    expect(suspicion.allowance.timeoutUs).toBe(2 * T_US);
     const waiting = { ...IDLE, requestSinceUs: START_US };
+    suspicion.allowance.heard(0, START_US + 3 * T_US);
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US - 1 })).toBeNull();
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US })).toBe("REQUEST_OVERDUE");
     suspicion.decided(0, null);
-    expect(suspicion.timeout.doubledUs).toBe(T_US);
+    expect(suspicion.allowance.timeoutUs).toBe(T_US);
   });
 
   describe("with a silent leader and a backed-off timeout", () => {
@@ -142,10 +169,10 @@ describe("a replica's leader failure detector", () => {
     function silentLeader(): Suspicion {
       const suspicion = new Suspicion(TIMES, null);
       suspicion.regencyInstalled(START_US, null);
-      suspicion.timeout.heard(0, START_US);
+      suspicion.allowance.heard(0, START_US);
       suspicion.regencyInstalled(START_US, null);
       suspicion.regencyInstalled(START_US + 4 * T_US, null);
-      expect(suspicion.timeout.doubledUs).toBe(4 * T_US);
+      expect(suspicion.allowance.timeoutUs).toBe(4 * T_US);
       return suspicion;
     }
 
@@ -161,11 +188,11 @@ describe("a replica's leader failure detector", () => {
       expect(judged(silentLeader(), ageUs - 1)).toBeNull();
       expect(judged(silentLeader(), ageUs)).toBe(verdict);
       const heard = silentLeader();
-      heard.timeout.heard(0, START_US + ageUs);
+      heard.allowance.heard(0, START_US + ageUs);
       expect(judged(heard, ageUs)).toBeNull();
       const other = { ...waiting, acting: 1 };
       const notTheOther = silentLeader();
-      notTheOther.timeout.heard(1, START_US + 4 * T_US);
+      notTheOther.allowance.heard(1, START_US + 4 * T_US);
       expect(notTheOther.verdict({ ...IDLE, ...other, nowUs: START_US + ageUs })).toBeNull();
     });
   });
@@ -229,16 +256,15 @@ describe("the leader failure detector under leader rotation", () => {
     suspicion.decided(START_US, null);
     suspicion.regencyInstalled(START_US, 2);
     const transfer = { fromUs: START_US, untilUs: START_US + 10 * T_US };
-    const allowance = { transfer, diskUs: 0, distanceUs: 0, requestsFromUs: 0 };
-    expect([2, 1].map((acting) => judge(suspicion, T_US, { acting, allowance }))).toEqual(["SLOW_LEADER", null]);
+    expect([2, 1].map((acting) => judge(suspicion, T_US, { acting, transfer }))).toEqual(["SLOW_LEADER", null]);
   });
 
   it("also backs off a recently failed leader's shorter timeout, so a slow network does not exclude it forever", () => {
     const suspicion = withRotation();
     suspicion.regencyInstalled(START_US, 2);
-    expect(suspicion.timeout.doubledUs).toBe(2 * T_US);
+    expect(suspicion.allowance.timeoutUs).toBe(2 * T_US);
     suspicion.regencyInstalled(START_US, 2);
-    expect(suspicion.timeout.doubledUs).toBe(4 * T_US);
+    expect(suspicion.allowance.timeoutUs).toBe(4 * T_US);
     expect(judge(suspicion, T_US / 2 - 1, { ...PATIENT, acting: 2 })).toBeNull();
     expect(judge(suspicion, T_US / 2, { ...PATIENT, acting: 2 })).toBe("REQUEST_OVERDUE");
   });
@@ -256,15 +282,10 @@ describe("the leader failure detector under leader rotation", () => {
 });
 
 it("a leader gets extra time for a large proposal only while its messages keep arriving", () => {
-  const allowance = {
-    transfer: { fromUs: START_US, untilUs: START_US + 8 * T_US },
-    diskUs: 0,
-    distanceUs: 0,
-    requestsFromUs: 0,
-  };
+  const transfer = { fromUs: START_US, untilUs: START_US + 8 * T_US };
   const verdict = (ageUs: number, heardUs: number): string | null =>
-    verdictAfter(ageUs, { proposedSinceUs: START_US, allowance }, (suspicion) =>
-      suspicion.timeout.heard(0, START_US + heardUs),
+    verdictAfter(ageUs, { proposedSinceUs: START_US, transfer }, (suspicion) =>
+      suspicion.allowance.heard(0, START_US + heardUs),
     );
   expect(verdict(2 * T_US, 0)).toBe("PROPOSAL_OVERDUE");
   expect(verdict(9 * T_US, 9 * T_US)).toBeNull();
