@@ -243,8 +243,8 @@ export class Health implements AdminRoutes {
     metrics.clientConnections = gateway.connections;
     metrics.history = historyOf(executor);
     metrics.expiringClients = expiringIn(executor, Date.now()).count;
-    metrics.watches = replica.intake.watches.count;
-    for (const [result, count] of Object.entries(replica.intake.counts)) metrics.setRequests(result, count);
+    metrics.watches = replica.watches.count;
+    for (const [result, count] of Object.entries(replica.requestCounts)) metrics.setRequests(result, count);
   }
 
   #peers(): PeerStatus[] {
@@ -397,7 +397,7 @@ function runningStatus({ replica, executor, gateway }: Running) {
     history: historyOf(executor),
     usage: usageOf(executor),
     expiring: expiringIn(executor, Date.now()),
-    watches: replica.intake.watches.count,
+    watches: replica.watches.count,
     mirrored: replica.trees.status,
     historyDigest: hex(bytesOf(executor.applied.digest)),
     level: executor.level,
@@ -412,14 +412,14 @@ function runningStatus({ replica, executor, gateway }: Running) {
       pendingClients: replica.core.queue.clients,
       pendingCost: replica.core.queue.pendingCost,
       pendingCostMax: Math.round(replica.core.queue.capacity),
-      waitingForTurn: replica.intake.readsWaiting,
+      waitingForTurn: replica.reads.size,
       bufferedMessages,
       intake: replica.intake.waiting,
       executionBacklog: replica.execution.backlog,
       clientConnections: gateway.connections,
       clientUnreadBytes: gateway.queuedBytes,
     },
-    requests: { ...replica.intake.counts },
+    requests: { ...replica.requestCounts },
     steps: replica.steps.kept,
     ...replica.archive.status,
   };

@@ -26,10 +26,16 @@ import type { ClientConnection, Gateway, TimedLinks } from "../network/base/cont
 import { traceStep } from "../ports/step-trace.ts";
 import { Notary } from "../proofs/notary.ts";
 import type { Trees } from "../proofs/trees.ts";
+import { buildAnswering } from "../requests/answering.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
+import type { IntakeCounts } from "../requests/intake-contract.ts";
+import type { ReadScheduler } from "../requests/read-scheduler.ts";
+import type { Replies } from "../requests/replies.ts";
+import { Revocations } from "../requests/revocations.ts";
 import { Space } from "../requests/space.ts";
 import type { HeapRoom } from "../requests/watches/watch-limit.ts";
+import type { Watches } from "../requests/watches/watches.ts";
 import type { SnapshotSource } from "../snapshot/access.ts";
 import type { Ending, ReplicaParts } from "./contract.ts";
 import { Core } from "./core.ts";
@@ -58,6 +64,9 @@ export class Driver {
   readonly core: Core;
   readonly authenticity: Authenticity;
   readonly intake: Intake;
+  readonly reads: ReadScheduler;
+  readonly watches: Watches;
+  readonly requestCounts: IntakeCounts;
   readonly notary: Notary;
   readonly archive: Archive;
   readonly space: Space;
@@ -65,6 +74,8 @@ export class Driver {
   readonly trees: Trees;
   readonly readiness: Readiness;
   readonly leaderHint: LeaderHint;
+  readonly #replies: Replies;
+  readonly #revocations: Revocations;
   readonly #audience: Audience;
   readonly #wakeUp: WakeUp;
   readonly #effects: Effects;
@@ -178,9 +189,16 @@ export class Driver {
     this.#viewTransition = new ViewTransition(parts, { input, send, leave });
     this.notary = new Notary({ ...signing, heads: parts.trees }, { core, readiness });
     this.#spaceReporter = new SpaceReporter(signing, { core, space, readiness, input, broadcast });
-    const serving = { core, space, readiness, authenticity, wakeUp, notary: this.notary };
     const heapRoom = () => this.heapRoom;
-    this.intake = new Intake(parts, { ...serving, input, guard, schedule, failed, heapRoom });
+    const callbacks = { input, guard, schedule, failed, heapRoom };
+    const serving = { core, space, readiness, authenticity, wakeUp, notary: this.notary, ...callbacks };
+    const answering = buildAnswering(parts, serving);
+    this.#replies = answering.replies;
+    this.reads = answering.reads;
+    this.watches = answering.watches;
+    this.requestCounts = answering.counts;
+    this.intake = new Intake(parts, serving, answering);
+    this.#revocations = new Revocations(parts.clock, serving);
     this.leaderHint = new LeaderHint(cluster.view, { core, space, readiness, floods: this.intake.floods });
     this.#effects = new Effects(parts, {
       space,
@@ -229,7 +247,7 @@ export class Driver {
   }
 
   get heldBytes(): number {
-    return this.#parts.executor.heldBytes + this.trees.heldBytes + this.intake.watches.heldBytes;
+    return this.#parts.executor.heldBytes + this.trees.heldBytes + this.watches.heldBytes;
   }
 
   /** Undefined if the heap is not measured. */
@@ -285,7 +303,7 @@ export class Driver {
     const { cluster } = this.#parts;
     // The collector cannot verify MACs. Those of a non-member or another view would take the place of valid ones.
     if (view !== cluster.view.id || !memberOf(cluster.view, from)) return;
-    this.guard(() => this.intake.replies.collector.add(from, instance, macs));
+    this.guard(() => this.#replies.collector.add(from, instance, macs));
   }
 
   /** Both byte arrays are copied, so the caller may reuse them. */
@@ -295,7 +313,10 @@ export class Driver {
 
   onClosed(connection: ClientConnection): void {
     this.authenticity.keyring.closed(connection);
-    this.guard(() => this.intake.closed(connection));
+    this.guard(() => {
+      this.watches.closed(connection);
+      this.intake.closed(connection);
+    });
   }
 
   onConnected(peer: ReplicaId): void {
@@ -357,7 +378,10 @@ export class Driver {
       this.#execute();
       this.#links?.flush();
       this.#spaceReporter.reportIfDue();
+      this.watches.runPass();
+      this.#revocations.runPass();
       this.intake.runPass();
+      this.reads.runPass();
       this.leaderHint.announceIfChanged(this.#gateway);
       this.#execution.write();
     });
@@ -421,13 +445,14 @@ export class Driver {
     const { replies, work, pausesMs, revoked, move } = outcome;
     const { instance, timestampMs, requests } = batch;
     this.steps.executed(instance);
-    this.intake.replies.note(replies, this.#gateway);
+    this.#replies.note(replies, this.#gateway);
     this.#reply(executed);
     this.#requireEncryption();
     // A checkpoint writes the state. That needs disk space, and must not happen before the state's view link is stored.
     if (!this.#execution.aheadOfLinks && !this.space.diskFull) this.archive.executed(instance, { replies, raised });
+    this.reads.executed(requests, this.core.queue.accounts.of);
     this.intake.executed(requests, this.core.queue.accounts.of);
-    this.intake.revocations.executed(revoked);
+    this.#revocations.executed(revoked);
     this.#parts.heap?.executed(this, this.heldBytes);
     const costs = resultCosts(replies, instance, work);
     this.#step({ type: "executed", instance, tookUs, timestampMs, costs, pausesMs: pausesMs ?? undefined });
@@ -438,7 +463,7 @@ export class Driver {
   /** If the leader replies on behalf of all replicas, this replica sends only its MACs, to the leader. */
   #reply({ batch: { instance }, outcome: { replies }, envelopes }: Executed): void {
     const { leader, regency } = this.core;
-    const macs = this.intake.replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
+    const macs = this.#replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
     const { id: view } = this.#parts.cluster.view;
     if (macs) this.#audience.send(leader, { type: "REPLY_MACS", view, regency, instance, macs });
   }

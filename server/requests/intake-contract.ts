@@ -1,4 +1,4 @@
-/** What the intake (intake.ts) needs from its replica, and what it counts. */
+/** What the intake (intake.ts) and the answering parts (answering.ts) need from their replica, and what they count. */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -72,7 +72,7 @@ export interface ServingReplica extends WatchedReplica {
     admits(client: Digest): boolean;
   };
   input(input: InputOf<"request">): void;
-  /** Requests a pass of the event loop, in which `Intake.runPass` runs. */
+  /** Requests a pass of the event loop, in which each `runPass` runs. */
   schedule(): void;
   /** Runs a callback of asynchronous work, unless the replica has halted. */
   guard(work: () => void): void;

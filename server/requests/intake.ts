@@ -4,7 +4,8 @@
  *    permits.
  * 2. The intake stage (intake-stage/) authenticates the request.
  * 3. The state shows whether the client has rights, and whether the request was already executed.
- * 4. The core receives the request with its original bytes, so it is never re-encoded.
+ * 4. The core receives the request with its original bytes, so it is never re-encoded. One that needs no ordering goes
+ *    to the read scheduler instead.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -31,20 +32,18 @@ import { sourceOf } from "../consensus/queue/quotas.ts";
 import { isSigned } from "../consensus/queue/request-queue.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
 import type { OrderedReply } from "../service/screening.ts";
+import type { Answering } from "./answering.ts";
 import { Bodies, withoutBody } from "./bodies.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
 import { FloodBacklog } from "./flood-backlog.ts";
 import type { IntakeCounts, IntakeParts, ServingReplica } from "./intake-contract.ts";
 import type { IntakeStage, Judged, Outcome } from "./intake-stage/contract.ts";
-import { ReadPauses } from "./read-pauses.ts";
-import { ReadScheduler } from "./read-scheduler.ts";
+import type { ReadScheduler } from "./read-scheduler.ts";
 import { type Asking, type Received, type Size, sizeOf } from "./received.ts";
-import { Refusals } from "./refusals.ts";
+import type { Refusals } from "./refusals.ts";
 import { Repetitions } from "./repetitions.ts";
-import { Replies } from "./replies.ts";
-import { Revocations } from "./revocations.ts";
+import type { Replies } from "./replies.ts";
 import { UploadGrants } from "./upload-grants.ts";
-import { Watches } from "./watches/watches.ts";
 
 /** A revoked client's connection is closed after this many answers. */
 const TURNED_AWAY_MAX = 64;
@@ -60,27 +59,27 @@ const NO_ROOM = "the queue has no room for this client";
 const DRAINING = "this replica is shutting down";
 
 export class Intake {
-  readonly counts: IntakeCounts = { admitted: 0, unordered: 0, repeated: 0, busy: 0, shed: 0, refused: 0 };
-  readonly replies: Replies;
-  readonly watches: Watches;
   readonly bodies: Bodies;
   readonly grants: UploadGrants;
   readonly floods = new FloodBacklog(() => this.#replica.core.queue);
-  readonly pauses: ReadPauses;
-  readonly revocations: Revocations;
   readonly #parts: IntakeParts;
   readonly #replica: ServingReplica;
   readonly #stage: IntakeStage;
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
   readonly #repetitions = new Repetitions();
+  readonly #counts: IntakeCounts;
+  readonly #replies: Replies;
   readonly #refusals: Refusals;
   readonly #reads: ReadScheduler;
 
-  constructor(parts: IntakeParts, replica: ServingReplica) {
+  constructor(parts: IntakeParts, replica: ServingReplica, answering: Omit<Answering, "watches">) {
     this.#parts = parts;
     this.#replica = replica;
-    this.replies = new Replies(parts, replica);
+    this.#counts = answering.counts;
+    this.#replies = answering.replies;
+    this.#refusals = answering.refusals;
+    this.#reads = answering.reads;
     this.bodies = new Bodies(parts.clock);
     this.grants = new UploadGrants({
       nowUs: () => parts.clock.nowUs(),
@@ -89,14 +88,8 @@ export class Intake {
       capacity: () => replica.core.queue.capacity,
       isPending: (connection, key) => this.#awaitsLeader(connection, key),
     });
-    this.pauses = new ReadPauses(parts.clock);
-    this.revocations = new Revocations(parts.clock, replica);
-    this.watches = new Watches(parts, replica, this.replies, this.pauses);
     const { crypto, cluster, verifier } = parts;
     const { authenticity } = replica;
-    const { counts, replies, watches, pauses } = this;
-    this.#refusals = new Refusals(parts, replies, counts);
-    this.#reads = new ReadScheduler(parts, replica, { counts, replies, refusals: this.#refusals, watches, pauses });
     this.#stage = parts.openIntakeStage({
       crypto,
       cluster: cluster.id,
@@ -114,16 +107,11 @@ export class Intake {
     return this.#stage.waiting;
   }
 
-  get readsWaiting(): number {
-    return this.#reads.size;
-  }
-
   close(): Promise<void> {
     return this.#stage.close();
   }
 
   closed(connection: ClientConnection): void {
-    this.watches.closed(connection);
     this.grants.closed(connection);
     // The queued requests of a client that was cut off for flooding would slow every batch for seconds.
     if (!connection.flooded) return;
@@ -132,7 +120,6 @@ export class Intake {
   }
 
   executed(requests: readonly Request[], accountOf: (client: Digest) => Digest): void {
-    this.pauses.ordered(requests, accountOf);
     let bytes = 0;
     const largeWriters: Digest[] = [];
     for (const request of requests) {
@@ -198,8 +185,8 @@ export class Intake {
     if (known) {
       // The stub has no commands, which the application's replier hook needs. The full request is answered instead.
       if (known.status !== "OK" || this.#parts.hooks.judgesReplies) return "missing";
-      this.counts.repeated++;
-      const send = (): void => this.replies.repeat(connection, known, EVERYBODY);
+      this.#counts.repeated++;
+      const send = (): void => this.#replies.repeat(connection, known, EVERYBODY);
       this.#reads.meter({ connection, request }, known.result?.length ?? 0, send);
       return "unwanted";
     }
@@ -336,7 +323,7 @@ export class Intake {
       this.#refusals.adviseBusy(connection, request, NO_ROOM);
       return;
     }
-    this.counts.admitted++;
+    this.#counts.admitted++;
     this.#submit(received);
   }
 
@@ -359,8 +346,8 @@ export class Intake {
 
   #repeat(received: Received, known: OrderedReply): void {
     const { connection, request, envelope } = received;
-    this.counts.repeated++;
-    const send = (): void => this.replies.repeat(connection, known, envelope.replier);
+    this.#counts.repeated++;
+    const send = (): void => this.#replies.repeat(connection, known, envelope.replier);
     // Without these limits, cheap retries could keep this replica busy with statements or large cached results.
     if (request.kind === "administer") this.#reads.throttle(received, send);
     else this.#reads.meter(received, known.result?.length ?? 0, send);
@@ -384,8 +371,8 @@ export class Intake {
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
     const known = request.kind === "unordered" ? null : this.#lookup(request);
     if (known && (known.result?.length ?? 0) <= LARGE_RESULT_BYTES) {
-      this.counts.repeated++;
-      this.replies.repeat(connection, known, EVERYBODY);
+      this.#counts.repeated++;
+      this.#replies.repeat(connection, known, EVERYBODY);
       return null;
     }
     return this.#replica.core.queue.askedAgain(request)
@@ -393,20 +380,16 @@ export class Intake {
       : this.#refusals.adviseBusy(connection, request, NO_ROOM);
   }
 
-  /** Serves watches and waiting reads, once per pass of the event loop. */
   runPass(): void {
-    this.watches.runPass();
-    this.revocations.runPass();
     this.grants.runPass();
     this.floods.runPass();
-    this.#reads.serve();
   }
 
   /** Refuses a client that has lost its rights since it connected. An executed request still gets its result. */
   #turnAway(connection: ClientConnection, request: Request): null {
     const known = this.#lookup(request);
     if (!known) this.#refusals.refuse(connection, request, "NOT_PERMITTED");
-    else this.replies.repeat(connection, known, EVERYBODY);
+    else this.#replies.repeat(connection, known, EVERYBODY);
     // The connection stays open at first, so that the requests in flight get their answers.
     const count = (this.#turnedAway.get(connection) ?? 0) + 1;
     this.#turnedAway.set(connection, count);

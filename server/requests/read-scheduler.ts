@@ -5,7 +5,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_PASS_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import { packIfCrowded } from "../../protocol/ordering/packed-request.ts";
-import { EVERYBODY, LOCAL_READ } from "../../protocol/ordering/request.ts";
+import { EVERYBODY, LOCAL_READ, type Request } from "../../protocol/ordering/request.ts";
 import { requestCost } from "../consensus/queue/admission.ts";
 import { costOf } from "../consensus/queue/client-queue.ts";
 import { FairTasks } from "./fair-tasks.ts";
@@ -31,7 +31,7 @@ const THROTTLE_US = 25_000;
 type Parts = Pick<IntakeParts, "executor" | "clock" | "crypto" | "garbage">;
 type ReadReplica = Pick<ServingReplica, "readiness" | "notary" | "schedule" | "wakeUp">;
 
-interface SharedWithIntake {
+interface Collaborators {
   readonly counts: IntakeCounts;
   readonly replies: Replies;
   readonly refusals: Refusals;
@@ -52,7 +52,7 @@ export class ReadScheduler {
   #readsLeft = READS_PASS_COST;
   #waitingCommands = 0;
 
-  constructor(parts: Parts, replica: ReadReplica, shared: SharedWithIntake) {
+  constructor(parts: Parts, replica: ReadReplica, shared: Collaborators) {
     this.#parts = parts;
     this.#replica = replica;
     this.#counts = shared.counts;
@@ -116,7 +116,13 @@ export class ReadScheduler {
     this.add({ answer, ...received });
   }
 
-  serve(): void {
+  /** Call after each batch. */
+  executed(requests: readonly Pick<Request, "client" | "commands">[], accountOf: (client: Digest) => Digest): void {
+    this.#pauses.ordered(requests, accountOf);
+  }
+
+  /** Answers waiting reads. Call once per pass of the event loop. */
+  runPass(): void {
     this.#readsLeft = READS_PASS_COST;
     this.#reads.run(
       () => this.#readsLeft > 0,

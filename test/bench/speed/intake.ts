@@ -22,10 +22,9 @@ import type { SignatureCheck } from "../../../server/consensus/state/contract.ts
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import type { Intake } from "../../../server/requests/intake.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { workerStage } from "../../../server/requests/intake-stage/worker-stage.ts";
-import { buildIntake } from "../../support/intake.ts";
+import { type BuiltIntake, buildIntake } from "../../support/intake.ts";
 import { NewConnection } from "../../support/network-stubs.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 
@@ -140,7 +139,7 @@ function mainCpuUs(): number {
 
 class Feed {
   readonly #setting: Setting;
-  readonly #intake: Intake;
+  readonly #intake: BuiltIntake;
   #frames: readonly Frame[] = [];
   #next = 0;
   #admitted = 0;

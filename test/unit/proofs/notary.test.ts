@@ -455,7 +455,7 @@ describe("a request to sign a receipt (SIGN)", () => {
       const sent = client.send({ replier: SELF + 1, fields: { kind: "unordered", commands: [encodeSign(keys(21))] } });
       intake.receive(connection, sent.envelope, sent.request);
     }
-    expect([connection.frames.length, intake.readsWaiting]).toEqual([2, 8]);
+    expect([connection.frames.length, intake.reads.size]).toEqual([2, 8]);
     expect(decodeGatewayFrame(connection.frames[0] ?? EMPTY)).toMatchObject({ status: "OK", body: "full" });
   });
 });

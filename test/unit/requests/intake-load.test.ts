@@ -28,8 +28,7 @@ import type { PendingRequest } from "../../../server/consensus/queue/client-queu
 import type { Source } from "../../../server/consensus/queue/quotas.ts";
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import type { Intake } from "../../../server/requests/intake.ts";
-import { buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
+import { type BuiltIntake, buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
 import { NewConnection } from "../../support/network-stubs.ts";
 import { CLUSTER, GENESIS, identityOf, viewOfSize } from "../archive/fixture.ts";
 import { EVERYBODY_KNOWN, TestConnection } from "./intake-requests.ts";
@@ -120,7 +119,7 @@ class Bench {
   nowUs = 0;
   passes = 0;
   resultBytes = 10;
-  readonly intake: Intake;
+  readonly intake: BuiltIntake;
   readonly authenticity: Authenticity;
 
   constructor() {
@@ -252,15 +251,15 @@ describe("fair scheduling in a replica's request intake", () => {
       bench.receive(flooder, flooder.request(sequence, "unordered"));
     const atOnce = bench.read.length;
     expect(atOnce).toBeLessThan(20);
-    expect(bench.intake.readsWaiting).toBe(WAITING_PER_CLIENT_MAX);
+    expect(bench.intake.reads.size).toBe(WAITING_PER_CLIENT_MAX);
     expect(bench.intake.counts).toMatchObject({ busy: BUSY_PER_CLIENT_MAX });
     bench.receive(polite, polite.request(1, "unordered"));
     expect(bench.passes).toBeGreaterThan(0);
-    bench.intake.runPass();
+    bench.intake.runAllPasses();
     const inPass = bench.read.slice(atOnce);
     expect(inPass.length).toBeLessThan(20);
     expect(inPass).toContain(polite.client);
-    while (bench.intake.readsWaiting > 0) bench.intake.runPass();
+    while (bench.intake.reads.size > 0) bench.intake.runAllPasses();
     expect(polite.replies.map(({ status }) => status)).toEqual(["OK"]);
   });
 
@@ -272,12 +271,9 @@ describe("fair scheduling in a replica's request intake", () => {
       const added = Object.assign(new Client(id), { account: parent.client });
       for (let sequence = 1; sequence <= 20; sequence++) bench.receive(added, added.request(sequence, "unordered"));
     }
-    expect([bench.intake.readsWaiting, bench.intake.counts.busy]).toEqual([
-      WAITING_PER_CLIENT_MAX,
-      BUSY_PER_CLIENT_MAX,
-    ]);
+    expect([bench.intake.reads.size, bench.intake.counts.busy]).toEqual([WAITING_PER_CLIENT_MAX, BUSY_PER_CLIENT_MAX]);
     bench.receive(polite, polite.request(1, "unordered"));
-    bench.intake.runPass();
+    bench.intake.runAllPasses();
     expect(bench.read).toContain(polite.client);
   });
 

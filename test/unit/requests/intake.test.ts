@@ -10,11 +10,10 @@ import type { Cluster } from "../../../protocol/membership/cluster.ts";
 import { decodeEnvelope, decodeRequest, LOCAL_READ } from "../../../protocol/ordering/request.ts";
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import type { Intake } from "../../../server/requests/intake.ts";
 import type { IntakeParts } from "../../../server/requests/intake-contract.ts";
 import type { Proof, StageOptions } from "../../../server/requests/intake-stage/contract.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
-import { buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
+import { type BuiltIntake, buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
 import { NewConnection } from "../../support/network-stubs.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, type Sent, TestClient, TestConnection } from "./intake-requests.ts";
@@ -33,7 +32,7 @@ let misbehaved: string[];
 let nowUs: number;
 let overrides: Partial<IntakeParts["executor"]["screening"]>;
 
-function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake; authenticity: Authenticity } {
+function intakeOf(of: Cluster = cluster, answersReads = true): { intake: BuiltIntake; authenticity: Authenticity } {
   const authenticity = new Authenticity({
     crypto: nodeCrypto,
     cluster: of,
@@ -189,7 +188,7 @@ describe("a replica's request intake", () => {
     for (let count = 0; count < 5; count++) judge(connection, executed ? administer() : client.send(), "authentic");
     const answered = [0, 20_000, 10_000].map((us) => {
       nowUs += us;
-      intake.runPass();
+      intake.runAllPasses();
       return statuses().length;
     });
     expect([answered, submitted]).toEqual([[1, 1, 2], []]);
@@ -200,12 +199,12 @@ describe("a replica's request intake", () => {
     overrides = { lookup: (request) => ({ request, status: "OK", instance: 1, resultDigest: cluster.id, result }) };
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
-    intake.pauses.ordered([{ client: cluster.id, commands: { length: 1 } }]);
+    intake.reads.executed([{ client: cluster.id, commands: [EMPTY] }], (id) => id);
     for (let count = 0; count < 3; count++) judge(connection, client.send(), "authentic");
-    intake.runPass();
+    intake.runAllPasses();
     expect(statuses()).toHaveLength(1);
     nowUs += 1_000_000;
-    intake.runPass();
+    intake.runAllPasses();
     expect(statuses()).toEqual(["OK", "OK", "OK"]);
   });
 
@@ -221,10 +220,10 @@ describe("a replica's request intake", () => {
     );
     permitted = granted;
     intake.revocations.executed([client.id]);
-    intake.runPass();
+    intake.runAllPasses();
     expect(closed).toEqual([]);
     nowUs += 1_000_000;
-    intake.runPass();
+    intake.runAllPasses();
     expect(closed).toEqual(granted ? [] : ["REVOKED"]);
   });
 
@@ -298,7 +297,7 @@ describe("a replica's request intake", () => {
     for (let count = 0; count < 5_000 && intake.counts.busy < 3; count++) {
       judge(connection, client.send({ fields: { kind: "unordered" } }), "authentic");
     }
-    expect([intake.counts.busy, intake.readsWaiting]).toEqual([3, WAITING_PER_CLIENT_MAX]);
+    expect([intake.counts.busy, intake.reads.size]).toEqual([3, WAITING_PER_CLIENT_MAX]);
   });
 
   test("answers only local reads, and others with NOT_READY, until the replica has heard from its peers", () => {

@@ -71,7 +71,7 @@ test.each([
   }
   expect(heapUsed() - before).toBeLessThan(HELD_BYTES_MAX);
   for (const verified of verifying) verified();
-  for (let at = 0; at < REQUESTS; at++) intake.runPass();
+  for (let at = 0; at < REQUESTS; at++) intake.runAllPasses();
   expect(answered).toEqual(Array(REQUESTS).fill(true));
 });
 

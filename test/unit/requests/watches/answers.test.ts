@@ -11,12 +11,11 @@ import { decodeGatewayFrame, type Reply } from "../../../../protocol/gateway/cli
 import { NO_COMMAND } from "../../../../protocol/store/commands.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { Authenticity } from "../../../../server/requests/authenticity.ts";
-import type { Intake } from "../../../../server/requests/intake.ts";
 import type { Service } from "../../../../server/service/contract.ts";
 import { Executor } from "../../../../server/service/executor.ts";
 import { foundingOf } from "../../../../server/service/executor-options.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
-import { buildIntake } from "../../../support/intake.ts";
+import { type BuiltIntake, buildIntake } from "../../../support/intake.ts";
 import { identityOf } from "../../archive/fixture.ts";
 import { ModelStore } from "../../service/store/model-store.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, TestClient, TestConnection } from "../intake-requests.ts";
@@ -27,7 +26,7 @@ class Replica {
   readonly store = new ModelStore();
   readonly client = new TestClient("a client");
   readonly connection = new TestConnection(this.client.id);
-  readonly intake: Intake;
+  readonly intake: BuiltIntake;
   #nowUs = 0;
 
   constructor(options: { readonly hasHistory: boolean }) {
@@ -68,7 +67,7 @@ class Replica {
   /** The verified replies of the next pass. */
   runPass(): Reply[] {
     this.#nowUs += 30_000;
-    this.intake.runPass();
+    this.intake.runAllPasses();
     return this.connection.frames.splice(0).map((frame) => {
       const reply = decodeGatewayFrame(frame);
       if (isRejection(reply) || reply.type !== "REPLY") throw new Error("no reply");
