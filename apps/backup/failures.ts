@@ -1,6 +1,6 @@
 /**
  * What the failed plans of one save have shown about the members. Failures are kept by member and not by plan, because
- * a faulty member can always offer a newer plan. So it can spoil at most W downloads as a witness, and one with false
+ * a faulty member can always offer a newer plan. So it can spoil at most W downloads as a confirmer, and one with false
  * data; whenever it merely fails to deliver, it is left out for twice as long.
  */
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -48,10 +48,10 @@ export class Failures {
     this.#backoffs.set(member, { times: times + 1, untilMs: this.#wait.waitedMs + FIRST_BACKOFF_MS * 2 ** times });
   }
 
-  /** Records that the witness's root differs from the donor's state, so one of the two is faulty. */
-  addDispute({ donor, witness }: { donor: ReplicaId; witness: ReplicaId }): void {
-    this.#addOpponent(donor, witness);
-    this.#addOpponent(witness, donor);
+  /** Records that the confirmer's root differs from the donor's state, so one of the two is faulty. */
+  addDispute({ donor, confirmer }: { donor: ReplicaId; confirmer: ReplicaId }): void {
+    this.#addOpponent(donor, confirmer);
+    this.#addOpponent(confirmer, donor);
   }
 
   #addOpponent(member: ReplicaId, opponent: ReplicaId): void {
@@ -74,8 +74,8 @@ export class Failures {
     return !this.#excluded.has(member) && this.#wait.waitedMs >= (this.#backoffs.get(member)?.untilMs ?? 0);
   }
 
-  mayWitness({ donor, witness }: { donor: ReplicaId; witness: ReplicaId }): boolean {
-    const opponents = this.#disputes.get(witness);
+  mayConfirm({ donor, confirmer }: { donor: ReplicaId; confirmer: ReplicaId }): boolean {
+    const opponents = this.#disputes.get(confirmer);
     return !opponents || (!opponents.has(donor) && opponents.size < this.#view.weakQuorum);
   }
 

@@ -183,13 +183,13 @@ function makePlan(question: PlanQuestion, { replica: donor, roots }: CheckedOffe
         .slice(0, 1),
     )
     .sort(byInstance);
-  const witnesses = others.filter((signed) =>
+  const confirmers = others.filter((signed) =>
     signed.instance === header.instance
       ? signed.root === root
-      : signed.instance <= proven && failures.mayWitness({ donor, witness: signed.replica }),
+      : signed.instance <= proven && failures.mayConfirm({ donor, confirmer: signed.replica }),
   );
   // In crash mode the donor's own root is enough (W = 1). Its unsigned votes could not prove a log.
-  const end = [own, ...witnesses][chain.newest.weakQuorum - 1]?.instance;
+  const end = [own, ...confirmers][chain.newest.weakQuorum - 1]?.instance;
   if (end === undefined || end < least) return null;
   return { donor, header, root, end, roots: [own, ...others.filter(({ instance }) => instance <= end)] };
 }

@@ -199,7 +199,7 @@ class Save {
     if (!(error instanceof QuorateError) || !["SNAPSHOT_INVALID", "LEVEL_UNKNOWN", "MEMORY_FULL"].includes(error.code))
       throw error;
     const differing = (error.detail.differing ?? []) as readonly ReplicaId[];
-    for (const witness of differing) this.#search.failures.addDispute({ donor, witness });
+    for (const confirmer of differing) this.#search.failures.addDispute({ donor, confirmer });
     if (differing.length === 0) this.#search.failures.exclude(donor);
     const cause = error.detail.foreign === true ? anotherService() : error;
     if (cause.code === "SNAPSHOT_INVALID") return;

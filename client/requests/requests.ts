@@ -15,7 +15,6 @@
  *    votes count from zero, for the same bytes and the same sequence.
  */
 
-import type { QuorateError } from "../../protocol/base/errors.ts";
 import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
 import type { RequestState } from "../../protocol/gateway/large-requests.ts";
@@ -221,9 +220,10 @@ export class Requests {
    */
   #turnedAway(): void {
     const { ending } = this.#replicas;
-    for (const { calls, waiters } of ending ? [...this.#table.all()] : []) {
-      for (const call of [...calls, ...waiters])
-        if (!call.done) this.giveUp(call, cutOff(call, ending as QuorateError));
+    if (ending) {
+      const sent = [...this.#table.all()].flatMap(({ calls, waiters }) => [...calls, ...waiters]);
+      // Giving up a call that has ended could remove its request a second time.
+      for (const call of sent) if (!call.done) this.giveUp(call, cutOff(call, ending));
     }
     for (const [lane, queue] of Object.entries(this.queues)) {
       const error = queue.empty ? null : this.#replicas.refusal(lane === "local" ? 1 : undefined);
@@ -402,6 +402,7 @@ export class Requests {
     }
     for (const entry of [...this.#table.all()]) {
       this.#sender.renew(entry);
+      // A read can start again in a new request. A write must keep its sequence number, or it could be executed twice.
       if (isUnordered(entry.lane)) this.issueAgain(entry);
       else if (!entry.abandoned) this.#sender.resend(entry, now);
     }

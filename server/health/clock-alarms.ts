@@ -4,7 +4,7 @@
  */
 
 import type { Alarm } from "../../protocol/status.ts";
-import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
+import type { AgreedTime } from "../consensus/policy/agreed-time.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 type Times = Pick<AgreedTime, "aheadMs" | "clockCorrectionMs">;

@@ -17,6 +17,7 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { CheckpointFetch } from "./checkpoint-fetch.ts";
 import type { FetchFailure } from "./chunk-source.ts";
+import { Confirmers } from "./confirmers.ts";
 import type { DonorChoice } from "./donor-choice.ts";
 import type { DonorSearch } from "./donor-search.ts";
 import type { LogFetch } from "./log-fetch.ts";
@@ -27,7 +28,6 @@ import type { ProvenLog } from "./proven-log.ts";
 import { timestampMsOf } from "./segments.ts";
 import type { StagingReport, TransferEffect, TransferPort } from "./transfer-contract.ts";
 import { Trial } from "./trial.ts";
-import { Witnesses } from "./witnesses.ts";
 
 /** The timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
@@ -68,7 +68,7 @@ export class Attempt {
   readonly #root: Digest;
   /** True if no chunks were staged by an earlier attempt or process. */
   readonly #startedEmpty: boolean;
-  readonly #witnesses: Witnesses;
+  readonly #confirmers: Confirmers;
   #phase: AttemptPhase = "fetching";
   #place: Position;
   readonly #startedUs: number;
@@ -112,14 +112,14 @@ export class Attempt {
       retain: (digests) => emit({ type: "retain", digests }),
       stage: (chunks) => emit({ type: "stage", chunks }),
     });
-    this.#witnesses = new Witnesses({
+    this.#confirmers = new Confirmers({
       view,
       self,
       donor,
       rootsOf: (member) => offers.rootsOf(member),
       contradictsItself: (member) => port.blame(member, "ROOTS_CONTRADICT", true),
     });
-    this.trial = new Trial({ view, crypto, port, donors, witnesses: this.#witnesses });
+    this.trial = new Trial({ view, crypto, port, donors, confirmers: this.#confirmers });
   }
 
   /** The last instance of the staged state, including the batches being executed. */
@@ -151,7 +151,7 @@ export class Attempt {
   get rootsFrom(): number {
     const { instance } = this.#place;
     // A request for roots can make every member compute a checkpoint, so it is sent only while roots are missing.
-    if (this.believed || this.#witnesses.enough(instance, this.#reachable)) return 0;
+    if (this.believed || this.#confirmers.enough(instance, this.#reachable)) return 0;
     return Math.max(1, instance);
   }
 
@@ -188,7 +188,7 @@ export class Attempt {
 
   onReport(report: Extract<StagingReport, { type: "completed" | "replayed" | "root" | "tried" }>): void {
     this.#enter(this.believed ? "believed" : "ready");
-    if (report.type === "root") this.#witnesses.add(report.instance, report.root);
+    if (report.type === "root") this.#confirmers.add(report.instance, report.root);
     if (report.type === "tried") this.trial.tried(report.instance, report.root);
   }
 
@@ -202,7 +202,7 @@ export class Attempt {
     if (this.#phase === "believed") return this.#replay(Number.POSITIVE_INFINITY) ? null : { type: "complete" };
     // A step is still running on the staged state, and the next one depends on its report.
     if (this.#phase !== "ready") return null;
-    if (this.#witnesses.refuted) return { type: "lied", code: "CHECKPOINT_ROOT" };
+    if (this.#confirmers.refuted) return { type: "lied", code: "CHECKPOINT_ROOT" };
     this.#towardsRoot();
     if (this.#logTrickles()) return { type: "slow" };
     // If a local step has just begun, the attempt is not waiting for any member, so it cannot have stalled.
@@ -223,7 +223,7 @@ export class Attempt {
   /** True if the next root is higher up. Where no roots are needed, only the log can confirm the state. */
   get #needsLog(): boolean {
     return (
-      this.#options.view.rootWitnesses === 0 || this.#witnesses.next(this.#place.instance, this.#reachable) !== null
+      this.#options.view.rootWitnesses === 0 || this.#confirmers.next(this.#place.instance, this.#reachable) !== null
     );
   }
 
@@ -264,18 +264,18 @@ export class Attempt {
     // The chunks were verified against the checkpoint's root, so skip recomputing it if a member signed the same root.
     if (
       this.#startedEmpty &&
-      this.#witnesses.at(instance).some((id) => offers.rootsOf(id).get(instance) === this.#root)
+      this.#confirmers.at(instance).some((id) => offers.rootsOf(id).get(instance) === this.#root)
     )
-      this.#witnesses.add(instance, this.#root);
-    this.#witnesses.judge();
+      this.#confirmers.add(instance, this.#root);
+    this.#confirmers.judge();
     // If no other member has to confirm the root (f = 0, or crash mode), the proven history must confirm the
     // checkpoint, unless there is no history above it yet.
     const grounded = view.rootWitnesses > 0 || log.baseDigest !== null || this.header.instance >= offers.target;
-    if (!this.#witnesses.refuted && this.#witnesses.believed && grounded) this.#believe();
+    if (!this.#confirmers.refuted && this.#confirmers.believed && grounded) this.#believe();
   }
 
   #believe(): void {
-    assert(this.#witnesses.believed && !this.#witnesses.refuted, "only a confirmed state is believed");
+    assert(this.#confirmers.believed && !this.#confirmers.refuted, "only a confirmed state is believed");
     this.#enter("believed");
     this.#options.emit({ type: "believed", instance: this.#place.instance });
   }
@@ -283,12 +283,12 @@ export class Attempt {
   /** Executes the log up to the next instance for which another member has a root, and computes the root there. */
   #towardsRoot(): void {
     const { instance } = this.#place;
-    const next = this.#witnesses.next(instance, this.#reachable);
+    const next = this.#confirmers.next(instance, this.#reachable);
     // If no root lies within the provable log, or the log up to it has stalled, only a trial can confirm the state.
     // Waiting could deadlock, because the proof of the next instance may need this replica's vote.
     if (next === instance) {
       this.#enter("busy");
-      this.#witnesses.computing(instance);
+      this.#confirmers.computing(instance);
       this.#options.emit({ type: "computeRoot", instance });
     } else if (next === null) this.#towardsTrial(this.#reachable);
     else if (!this.#replay(next) && this.#provenEnd === instance) this.#towardsTrial(instance);
@@ -300,7 +300,7 @@ export class Attempt {
     const batches = log.take(to, REPLAY_BYTES);
     const last = batches.at(-1);
     if (!last) return false;
-    const rootAt = this.believed ? null : this.#witnesses.next(this.#place.instance, this.#reachable);
+    const rootAt = this.believed ? null : this.#confirmers.next(this.#place.instance, this.#reachable);
     assert(rootAt === null || last.instance <= rootAt, "no root is skipped before the state is believed");
     assert(last.instance === this.#place.instance + batches.length, "the log continues the staged state");
     this.#enter(this.believed ? "finishing" : "busy");
@@ -317,7 +317,7 @@ export class Attempt {
     if (stalledUs < LOG_SILENCE_TIMES * this.#silenceUs(this.donor)) return null;
     const { instance } = this.#place;
     const needsRoots = view.rootWitnesses > 0;
-    const forLog = this.#witnesses.next(instance, this.#reachable) !== null;
+    const forLog = this.#confirmers.next(instance, this.#reachable) !== null;
     // On a slow link, one answer can take longer than the timeout, and another donor would not make it faster.
     if (this.#needsLog && logFetch.arriving && !this.#logIsOverdue) return null;
     const other = donors.other(this.donor);
@@ -325,7 +325,7 @@ export class Attempt {
     // causing a deadlock.
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };
     // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
-    if (needsRoots && !forLog && !other?.witnessed && stalledUs < ROOT_STALL_US) return null;
+    if (needsRoots && !forLog && !other?.confirmable && stalledUs < ROOT_STALL_US) return null;
     // Once a trial has had its time, even a donor that failed before is better: this one may have made up its instance.
     const exhausted = this.#provenEnd === instance && donors.canReplace(this.donor);
     if (other || exhausted) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
@@ -356,7 +356,7 @@ export class Attempt {
     // A batch that does not continue the state is not tried; `begin` has already counted it as a mismatch.
     if (batch) {
       this.#enter("busy");
-      this.#options.emit({ type: "try", batch, witness: from });
+      this.#options.emit({ type: "try", batch, confirmer: from });
     }
     return true;
   }

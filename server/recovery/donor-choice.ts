@@ -53,7 +53,7 @@ export interface DonorChoice {
    * Enough other members have signed state roots to confirm this checkpoint, within the provable log or directly after
    * it.
    */
-  readonly witnessed: boolean;
+  readonly confirmable: boolean;
 }
 
 /** Whether waiting for a newer checkpoint beats executing the log above this one, according to the donor's claims. */
@@ -105,20 +105,20 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
       const fresh = question.tried.has(donor) ? 0 : 1;
       const reachable = Math.max(question.target, header.instance);
       // Roots within the provable log score 2. Those directly above it score only 1, because they need a trial.
-      const witnessed = [reachable, reachable + 1].filter(
-        (upTo) => witnesses(question, donor, header.instance, upTo) >= view.rootWitnesses,
+      const confirmable = [reachable, reachable + 1].filter(
+        (upTo) => confirmers(question, donor, header.instance, upTo) >= view.rootWitnesses,
       ).length;
       const suspicion = question.suspects?.indexOf(donor) ?? -1;
       const common = Number(question.isCommon?.(donor, header) ?? false);
-      const rank = [fresh, common, -suspicion, witnessed, header.instance, Number(donor !== question.leader), -donor];
-      if (best === null || higher(rank, best.rank)) best = { donor, header, witnessed: witnessed > 0, rank };
+      const rank = [fresh, common, -suspicion, confirmable, header.instance, Number(donor !== question.leader), -donor];
+      if (best === null || higher(rank, best.rank)) best = { donor, header, confirmable: confirmable > 0, rank };
     }
   }
-  return best && { donor: best.donor, header: best.header, witnessed: best.witnessed };
+  return best && { donor: best.donor, header: best.header, confirmable: best.confirmable };
 }
 
 /** How many members besides the donor have a root from `instance` up to `reachable`. */
-function witnesses(question: DonorQuestion, donor: ReplicaId, instance: number, reachable: number): number {
+function confirmers(question: DonorQuestion, donor: ReplicaId, instance: number, reachable: number): number {
   const { view, self } = question;
   return view.members.filter(({ id }) => {
     // The donor cannot confirm its own checkpoint, and this replica's earlier state may have been wrong.

@@ -5,8 +5,8 @@
  * Invariants
  * 1. `#roots` and `newest` contain only verified data.
  * 2. At most `OFFERED_ROOTS_MAX` roots are kept per member.
- * 3. A member that equivocated (two roots for one instance) or sent an invalid signature is not a witness: its roots do
- *    not count.
+ * 3. A member that equivocated (two roots for one instance) or sent an invalid signature is not a confirmer: its roots
+ *    do not count.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { OFFERED_ROOTS_MAX } from "../../protocol/base/limits.ts";
@@ -32,7 +32,7 @@ export class Offers {
   readonly #statuses = new Map<ReplicaId, Status>();
   readonly #roots = new Map<ReplicaId, Map<number, Digest>>();
   /** Members whose roots do not count (invariant 3). */
-  readonly #noWitness = new Set<ReplicaId>();
+  readonly #noConfirmer = new Set<ReplicaId>();
   /** Members that sent an invalid certificate. Their other certificates are ignored. */
   readonly #noProver = new Set<ReplicaId>();
   readonly #checking = new Set<string>();
@@ -145,7 +145,7 @@ export class Offers {
     const name = `roots ${from}`;
     const member = memberOf(this.#view, from);
     // As with certificates, one check runs at a time, and the next offer repeats the roots that are skipped.
-    if (!member || this.#noWitness.has(from) || this.#checking.has(name)) return;
+    if (!member || this.#noConfirmer.has(from) || this.#checking.has(name)) return;
     const known = this.rootsOf(from);
     // A different root for a known instance is verified too, because it proves equivocation.
     const fresh = roots.filter(({ instance, root }) => instance >= this.#floor && known.get(instance) !== root);
@@ -160,26 +160,26 @@ export class Offers {
     this.#port.verify(checks, (valid) => {
       this.#checking.delete(name);
       if (valid.every((ok) => ok)) for (const root of fresh) this.#addRoot(from, root);
-      else this.#noLongerWitness(from, "ROOT_SIGNATURE");
+      else this.#noLongerConfirmer(from, "ROOT_SIGNATURE");
     });
   }
 
   #addRoot(from: ReplicaId, { instance, root }: SignedRoot): void {
     // An earlier root of the same offer may have exposed the member, and the floor may have risen during the check.
-    if (this.#noWitness.has(from) || instance < this.#floor) return;
+    if (this.#noConfirmer.has(from) || instance < this.#floor) return;
     const roots = this.#roots.get(from) ?? new Map<number, Digest>();
     this.#roots.set(from, roots);
     const other = roots.get(instance);
     if (other !== undefined && other !== root) {
-      this.#noLongerWitness(from, "ROOT_TWICE");
+      this.#noLongerConfirmer(from, "ROOT_TWICE");
       return;
     }
     roots.set(instance, root);
     if (roots.size > OFFERED_ROOTS_MAX) roots.delete(Math.min(...roots.keys()));
   }
 
-  #noLongerWitness(from: ReplicaId, code: string): void {
-    this.#noWitness.add(from);
+  #noLongerConfirmer(from: ReplicaId, code: string): void {
+    this.#noConfirmer.add(from);
     this.#roots.delete(from);
     this.#port.blame(from, code, true);
   }

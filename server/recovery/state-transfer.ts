@@ -7,7 +7,7 @@
  *    checkpoint is fetched from the other members (log-fetch.ts).
  * 4. The chunks become a state on which batches can be executed: `complete`, then `completed`.
  * 5. The log is executed up to the next instance where another member signed a root: `replay`, then `replayed`.
- * 6. The root of the state is computed there and compared: `computeRoot`, then `root` (witnesses.ts).
+ * 6. The root of the state is computed there and compared: `computeRoot`, then `root` (confirmers.ts).
  * 7. Steps 5 and 6 repeat until f others have the same roots: the state is `believed`. The rest of the log is executed:
  *    `replay`.
  * 8. The state is `accepted`.
@@ -208,7 +208,7 @@ export class StateTransfer {
         attempt.onReport(input);
         return;
       case "tried":
-        // The witness supplied this batch, so the donor stays.
+        // The confirmer supplied this batch, so the donor stays.
         if (input.unsupported) this.#countUnsupported(attempt.trial.excuse(), input.unsupported);
         attempt.onReport(input);
         return;

@@ -78,7 +78,7 @@ export type TransferEffect =
   | { readonly type: "dropped"; readonly donor: ReplicaId; readonly code: string }
   /**
    * The replica sent something provably false. With `final` it is not used again in that role: as donor, source of the
-   * log, or witness.
+   * log, or confirmer.
    */
   | { readonly type: "blame"; readonly replica: ReplicaId; readonly code: string; readonly final: boolean }
   /** The staged state is confirmed: enough other members have the same roots. `instance` is its last instance. */
@@ -101,8 +101,8 @@ export type StagingEffect =
   | { readonly type: "complete"; readonly place: Position; readonly donor: ReplicaId }
   /** Execute these batches in order. Answered by `replayed` or `unusable`. */
   | { readonly type: "replay"; readonly batches: readonly ProvenBatch[] }
-  /** Execute the witness's batch on the staged state, compute the root, and undo the batch. Answered by `tried`. */
-  | { readonly type: "try"; readonly batch: ProvenBatch; readonly witness: ReplicaId }
+  /** Execute the confirmer's batch on the staged state, compute the root, and undo the batch. Answered by `tried`. */
+  | { readonly type: "try"; readonly batch: ProvenBatch; readonly confirmer: ReplicaId }
   /** Compute the root of the staged state, whose last instance is `instance`. Answered by `root`. */
   | { readonly type: "computeRoot"; readonly instance: number }
   /** The donor was dropped. Keep the staged chunks unless a state was made from them. Answered by `discarded`. */

@@ -19,11 +19,11 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { AnswerTimeout } from "./answer-timeout.ts";
+import type { Confirmers } from "./confirmers.ts";
 import type { DonorSearch } from "./donor-search.ts";
 import { HISTORY_ANSWER } from "./log-requests.ts";
 import { type ProvenBatch, segmentOf, timestampMsOf } from "./segments.ts";
 import type { TransferPort } from "./transfer-contract.ts";
-import type { Witnesses } from "./witnesses.ts";
 
 /** Time without progress before the first trial. */
 const FIRST_WAIT_US = 3_000_000;
@@ -35,7 +35,7 @@ export interface TrialOptions {
   readonly view: View;
   readonly crypto: Crypto;
   readonly port: TransferPort;
-  readonly witnesses: Witnesses;
+  readonly confirmers: Confirmers;
   readonly donors: Pick<DonorSearch, "forTrial">;
 }
 
@@ -68,8 +68,8 @@ export class Trial {
    */
   advance({ executed, end, progressUs }: { executed: number; end: number; progressUs: number }): number | null {
     if (executed < this.#tryAfter) return this.#tryAfter;
-    const { donors, witnesses } = this.#options;
-    const members = donors.forTrial(witnesses.at(end + 1));
+    const { donors, confirmers } = this.#options;
+    const members = donors.forTrial(confirmers.at(end + 1));
     if (members.length === 0) return null;
     // A trial costs a load and a root computation, so the proof of the batch first gets some time to arrive.
     if (this.#tryAfter === end) this.#ask(members, end + 1);
@@ -115,7 +115,7 @@ export class Trial {
    * Call with an answer that `awaits` accepted. Returns the batch to try, or null if it does not continue the state.
    */
   begin(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): ProvenBatch | null {
-    const { crypto, view, witnesses } = this.#options;
+    const { crypto, view, confirmers } = this.#options;
     this.#asked = null;
     assert(message.from === place.instance + 1, "a trial continues the state");
     const segment = segmentOf(crypto, view, { ...message, batches: message.batches.slice(0, 1) });
@@ -126,19 +126,19 @@ export class Trial {
       this.#trying = from;
       return batch;
     }
-    witnesses.contradicted(from, message.from);
+    confirmers.contradicted(from, message.from);
     return null;
   }
 
   /** `root` is null if the batch cannot be executed. */
   tried(instance: number, root: Digest | null): void {
-    const { witnesses } = this.#options;
+    const { confirmers } = this.#options;
     const member = this.#trying;
     this.#trying = null;
     // `excuse` has ended this trial, so its result counts for neither side.
     if (member === null) return;
-    if (root === null) witnesses.contradicted(member, instance);
-    else if (witnesses.tried(member, instance, root)) this.settledFrom = instance;
+    if (root === null) confirmers.contradicted(member, instance);
+    else if (confirmers.tried(member, instance, root)) this.settledFrom = instance;
   }
 
   /** Ends the trial of a batch that this release cannot judge. Returns the member that supplied it. */
@@ -146,7 +146,7 @@ export class Trial {
     const member = this.#trying;
     assert(member !== null, "only a running trial has a result");
     this.#trying = null;
-    this.#options.witnesses.excuse(member);
+    this.#options.confirmers.excuse(member);
     return member;
   }
 }

@@ -46,13 +46,13 @@ import { explainEffects } from "./explain-effects.ts";
 import { followFounding } from "./founding.ts";
 import { StepRecorder } from "./instance-steps.ts";
 import { LeaderHint } from "./leader-hint.ts";
+import { LieDetector } from "./lie-detector.ts";
 import { Readiness } from "./readiness.ts";
 import { RecentInputs } from "./recent-inputs.ts";
 import { Shutdown } from "./shutdown.ts";
 import { SpaceReporter } from "./space-reporter.ts";
 import { advancesRound, isVote } from "./voting-round.ts";
 import { WakeUp } from "./wake-up.ts";
-import { Witness } from "./witness.ts";
 
 /**
  * Maximum age, in instances, of the state root that a joining replica reports (READY). If it is older, a new one is
@@ -95,11 +95,11 @@ export class Driver {
   /** The encryption requirements last applied to the links and the gateway. */
   #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
-  readonly #witness: Witness;
+  readonly #lieDetector: LieDetector;
 
   constructor(given: ReplicaParts) {
-    this.#witness = new Witness(given.cluster.view, given.self, given.observer);
-    const parts = { ...given, observer: this.#witness.observer };
+    this.#lieDetector = new LieDetector(given.cluster.view, given.self, given.observer);
+    const parts = { ...given, observer: this.#lieDetector.observer };
     this.#parts = parts;
     const { crypto, cluster, self, identity, views, start, executor, hooks } = parts;
     const foundingUpgrade = followFounding(parts.foundingUpgrades, executor);
@@ -204,7 +204,7 @@ export class Driver {
       space,
       audience,
       steps,
-      witness: this.#witness,
+      lieDetector: this.#lieDetector,
       authenticity,
       wakeUp,
       shutdown,
@@ -291,7 +291,7 @@ export class Driver {
     if (!message) return;
     if (isFor("core", message)) {
       this.steps.received(from, message);
-      this.#witness.received(from, message);
+      this.#lieDetector.received(from, message);
       this.#crashProbe.received(from, message);
       this.input({ type: "message", from, message });
     } else if (isFor("replies", message)) this.#collect(from, message);

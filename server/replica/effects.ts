@@ -13,9 +13,9 @@ import type { CrashProbe } from "./crash-probe.ts";
 import type { Execution } from "./execution.ts";
 import { possibleOnFullDisk } from "./full-disk.ts";
 import type { StepRecorder } from "./instance-steps.ts";
+import type { LieDetector } from "./lie-detector.ts";
 import type { Shutdown } from "./shutdown.ts";
 import type { WakeUp } from "./wake-up.ts";
-import type { Witness } from "./witness.ts";
 
 type Parts = Pick<
   ReplicaParts,
@@ -26,7 +26,7 @@ interface Targets {
   readonly space: Pick<Space, "diskFull">;
   readonly audience: Pick<Audience, "send" | "broadcast">;
   readonly steps: Pick<StepRecorder, "sent" | "decided">;
-  readonly witness: Pick<Witness, "sent">;
+  readonly lieDetector: Pick<LieDetector, "sent">;
   readonly execution: Pick<Execution, "decided" | "durable">;
   readonly archive: Pick<Archive, "log" | "stillFetches" | "offer" | "serve" | "root">;
   readonly viewTransition: Pick<ViewTransition, "adopt">;
@@ -58,7 +58,7 @@ export class Effects {
         return;
       case "broadcast":
         this.#to.steps.sent(effect.message);
-        this.#to.witness.sent(effect.message);
+        this.#to.lieDetector.sent(effect.message);
         this.#to.audience.broadcast(effect.message);
         return;
       case "throttle":

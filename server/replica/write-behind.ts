@@ -133,6 +133,7 @@ export class WriteBehind {
 
   /** After a failure `#active` stays true, so no further write begins. */
   async #run(first: Group | null): Promise<void> {
+    // Null if a cut has started this run. Without an `await`, the cut's write then begins within the call.
     if (first) await this.#group(first);
     for (let cut = this.#cuts.shift(); cut; cut = this.#cuts.shift()) {
       this.#cutBytes -= cut.bytes;

@@ -17,7 +17,7 @@ import { decodeChunk, type ImageHeader, rootOf } from "../../protocol/ordering/i
 import { type Certificate, decodeMessage } from "../../protocol/ordering/messages.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { ForeignState, UnusableState } from "../foreign/foreign-state.ts";
-import { Witnesses } from "../recovery/witnesses.ts";
+import { Confirmers } from "../recovery/confirmers.ts";
 import type { Executor } from "../service/executor.ts";
 import { KvService } from "../service/kv-service.ts";
 import { SERVICE_SPACE } from "../service/state.ts";
@@ -139,7 +139,7 @@ class Replay {
   readonly #frame: Frame;
   readonly #state: ScratchState;
   readonly #foreign: ForeignState;
-  readonly #witnesses: Witnesses;
+  readonly #confirmers: Confirmers;
   /** The service of the newest executor. */
   #service: KvService | null = null;
   /** The header of the last root that was compared. */
@@ -176,8 +176,8 @@ class Replay {
     });
     const rootsOf = (member: ReplicaId): Map<number, Digest> =>
       new Map(roots.filter(({ replica }) => replica === member).map(({ instance, root }) => [instance, root]));
-    this.#witnesses = new Witnesses({ view: chain.newest, rootsOf });
-    this.#witnesses.add(header.instance, frame.root);
+    this.#confirmers = new Confirmers({ view: chain.newest, rootsOf });
+    this.#confirmers.add(header.instance, frame.root);
   }
 
   async run(reader: SnapshotReader): Promise<VerifiedSnapshot> {
@@ -254,7 +254,7 @@ class Replay {
   async #compare(): Promise<void> {
     const { header, root } = await this.#foreign.computeImage();
     this.#header = header;
-    this.#witnesses.add(header.instance, root);
+    this.#confirmers.add(header.instance, root);
   }
 
   #contents(executor: Executor): SnapshotContents {
@@ -273,13 +273,13 @@ class Replay {
     const view = chain.newest;
     requireWithinView(this.#options.crypto, united, view, this.#header);
     if (salvagedBy !== null) return { standing: "unproven", holders: [{ replica: salvagedBy, instance }] };
-    const signedBy = holdersIn(this.#witnesses.matched);
-    if (!this.#witnesses.believed) {
+    const signedBy = holdersIn(this.#confirmers.matched);
+    if (!this.#confirmers.believed) {
       const why = `its state is signed by ${signedBy.length} of the ${view.weakQuorum} members required`;
-      const other = holdersIn(this.#witnesses.differed).map(
+      const other = holdersIn(this.#confirmers.differed).map(
         (by) => `replica ${by.replica} signed a different state at instance ${by.instance}, so one of the two is false`,
       );
-      const differing = [...this.#witnesses.differed.keys()];
+      const differing = [...this.#confirmers.differed.keys()];
       throw new QuorateError("SNAPSHOT_INVALID", [why, ...other].join("; "), { differing });
     }
     const current = isCurrent(united, { view, signedBy, instance, certificate: this.#certificate });
@@ -313,7 +313,7 @@ class Replay {
       bytes: this.#header.bytes,
       checkpoint: header.instance,
       signedBy,
-      contradictedBy: holdersIn(this.#witnesses.differed),
+      contradictedBy: holdersIn(this.#confirmers.differed),
       sha256,
     };
   }

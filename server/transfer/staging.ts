@@ -146,13 +146,13 @@ export class Staging {
     });
   }
 
-  tryOut(batch: ProvenBatch, witness: ReplicaId): Promise<StagingReport | null> {
+  tryOut(batch: ProvenBatch, confirmer: ReplicaId): Promise<StagingReport | null> {
     const { instance } = batch;
     this.#triedInstance = instance;
     const view = this.#options.views.chain.at(instance);
     return this.#step(async (foreign) => {
-      // The batch can abort the process too. The donor stays last, or it could push a correct witness behind itself.
-      await this.#suspect([witness, this.#donor]);
+      // The batch can abort the process too. The donor stays last, or it could push a correct confirmer behind itself.
+      await this.#suspect([confirmer, this.#donor]);
       const result = await foreign.tryBatch(batch, view);
       await this.#suspect([this.#donor]);
       return { type: "tried", instance, ...result };

@@ -273,7 +273,7 @@ export class Transfer {
       case "replay":
         return staging.replay(effect.batches);
       case "try":
-        return staging.tryOut(effect.batch, effect.witness);
+        return staging.tryOut(effect.batch, effect.confirmer);
       case "computeRoot":
         return staging.root(effect.instance);
       case "discard":

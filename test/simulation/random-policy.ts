@@ -4,7 +4,7 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { HistorySource, Policy } from "../../server/consensus/agreement/policy.ts";
-import { OrderingPolicy } from "../../server/consensus/ordering/ordering-policy.ts";
+import { OrderingPolicy } from "../../server/consensus/policy/ordering-policy.ts";
 import { Suspicion } from "../../server/consensus/suspicion/suspicion.ts";
 import { CatchUp } from "../../server/recovery/catch-up.ts";
 import type { Random } from "./random.ts";

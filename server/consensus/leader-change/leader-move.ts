@@ -12,7 +12,7 @@ import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Chain } from "../agreement/chain.ts";
 import type { Regency } from "../agreement/regency.ts";
 import type { Synchronization } from "../agreement/synchronization.ts";
-import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
+import { ALIVE_HEARTBEATS } from "../policy/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 

@@ -14,7 +14,7 @@ import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
-import type { WakeTime } from "../ordering/wake-time.ts";
+import type { WakeTime } from "../policy/wake-time.ts";
 import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";

@@ -16,7 +16,7 @@ import type { Regency } from "../agreement/regency.ts";
 import type { Synchronization } from "../agreement/synchronization.ts";
 import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
-import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
+import { ALIVE_HEARTBEATS } from "../policy/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
 

@@ -43,7 +43,7 @@ function proposedBytes({ bytes }: Candidate, envelopes: readonly Uint8Array[]): 
 }
 
 /**
- * The time of an instance decided now that its batch could not report as elapsed (ordering/elapsed-time.ts). A full
+ * The time of an instance decided now that its batch could not report as elapsed (policy/elapsed-time.ts). A full
  * batch gets an extra T.
  */
 export function excusedUs(context: CoreContext, running: RunningInstance, decided: Candidate): number {

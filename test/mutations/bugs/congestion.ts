@@ -79,7 +79,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "5: a new leader waits only briefly for one source of the selected batch",
     foundBy: "test/unit/consensus/ordering/batch-fetcher.test.ts",
-    file: "server/consensus/ordering/batch-fetcher.ts",
+    file: "server/consensus/policy/batch-fetcher.ts",
     find: "this.#chain.acting === self && nowUs - atUs",
     replace: "false && nowUs - atUs",
   },

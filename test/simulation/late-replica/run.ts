@@ -3,7 +3,7 @@
  * mode bft, a liar. Whole clusters rarely reach these states, because their members are too close to each other.
  */
 import type { Mode } from "../../../protocol/ordering/view.ts";
-import { OrderingPolicy } from "../../../server/consensus/ordering/ordering-policy.ts";
+import { OrderingPolicy } from "../../../server/consensus/policy/ordering-policy.ts";
 import { type Random, seeded } from "../random.ts";
 import { drawLie } from "./lies.ts";
 import { Recording, type Sent } from "./recording.ts";

@@ -61,7 +61,7 @@ it.each(
       while (world.decided < 100) await kv.put("small", "1");
       await world.scheduler.sleep(20 * SECOND_US);
       // Staggers the checkpoints, because a common one would be preferred. The faulty member's is the newest with f
-      // witnesses.
+      // confirmers.
       for (const member of [0, 2, 3, FAULTY, 4, 5]) {
         await kv.put("small", "1");
         await world.scheduler.sleep(SECOND_US / 10);

@@ -141,14 +141,14 @@ describe("state transfer from stalled peers, one of them an instance ahead", () 
     it("tries the suspect's batch in the end if nothing else confirms the state", () => {
       const { run } = cluster(1, [older, newer, down], { length: AT + 1, suspects: [1, 0] });
       expect(run.until(200).right).toBe(true);
-      expect(run.of("try").map(({ witness }) => witness)).toEqual([1]);
+      expect(run.of("try").map(({ confirmer }) => confirmer)).toEqual([1]);
     });
 
     it("tries the batch of the oldest suspect first", () => {
       const setups = [older, { ...older, roots: [] }, newer, newer, down, down];
       const { run } = cluster(2, setups, { length: AT + 1, suspects: [3, 2] });
       expect(run.until(60).right).toBe(true);
-      expect(run.of("try").map(({ witness }) => witness)).toEqual([3]);
+      expect(run.of("try").map(({ confirmer }) => confirmer)).toEqual([3]);
     });
   });
 

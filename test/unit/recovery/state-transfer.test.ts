@@ -229,7 +229,7 @@ describe("fetching the log during state transfer", () => {
 });
 
 describe("state transfer with Byzantine peers", () => {
-  const witnesses = { roots: [300] };
+  const confirmers = { roots: [300] };
 
   it.each([
     ["chunk", lying("CHUNK", (m) => ({ ...m, chunk: flipped(m.chunk) })), "CHUNK_DIGEST"],
@@ -237,7 +237,7 @@ describe("state transfer with Byzantine peers", () => {
   ] as const)(
     "reports a peer that sends a corrupt checkpoint %s, and switches to the next peer",
     (_name, lie, code) => {
-      const { run } = cluster(1, [{ lie }, witnesses, witnesses]);
+      const { run } = cluster(1, [{ lie }, confirmers, confirmers]);
       run.until(20);
       expect(run.right).toBe(true);
       expect(run.donors).toEqual([0, 1]);
@@ -266,7 +266,7 @@ describe("state transfer with Byzantine peers", () => {
   });
 
   it("drops a peer whose forged checkpoint contradicts the state hashes of f+1 other peers", () => {
-    const { run } = cluster(1, [{ extra: { evil: "1" } }, witnesses, witnesses]);
+    const { run } = cluster(1, [{ extra: { evil: "1" } }, confirmers, confirmers]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.dropped).toEqual(["0 CHECKPOINT_ROOT"]);
@@ -274,7 +274,7 @@ describe("state transfer with Byzantine peers", () => {
   });
 
   it("drops a peer whose claimed checkpoint instance contradicts the certified log", () => {
-    const { run } = cluster(1, [{ heightLie: 50 }, witnesses, witnesses]);
+    const { run } = cluster(1, [{ heightLie: 50 }, confirmers, confirmers]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.dropped).toEqual(["0 CHECKPOINT_HISTORY"]);
@@ -285,7 +285,7 @@ describe("state transfer with Byzantine peers", () => {
       ...m,
       checkpoints: m.checkpoints.map((header) => ({ ...header, timestampMs: 9_000_000 })),
     }));
-    const { run } = cluster(1, [{ lie }, witnesses, witnesses]);
+    const { run } = cluster(1, [{ lie }, confirmers, confirmers]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.dropped).toEqual(["0 CHECKPOINT_TIME"]);
@@ -296,7 +296,7 @@ describe("state transfer with Byzantine peers", () => {
       ...m,
       checkpoints: m.checkpoints.map((header) => ({ ...header, bytes: header.bytes * 100, chunks: 90_000 })),
     }));
-    const { run, peers } = cluster(1, [{ lie }, witnesses, witnesses]);
+    const { run, peers } = cluster(1, [{ lie }, confirmers, confirmers]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(peers[0]?.count("FETCH_MANIFEST")).toBe(0);

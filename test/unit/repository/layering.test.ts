@@ -120,7 +120,7 @@ const subFolders: Record<string, readonly string[]> = {
   "server/consensus": [
     "leader-change",
     "forwarding",
-    "ordering",
+    "policy",
     "suspicion",
     "queue",
     "state",

@@ -245,7 +245,7 @@ describe("state transfer to an empty disk", () => {
     expect(run.faults).toEqual([]);
   });
 
-  it("records the witness of a trial as a suspect for as long as its batch is executed", async () => {
+  it("records the confirmer of a trial as a suspect for as long as its batch is executed", async () => {
     const older = { height: 119, checkpoints: [90], roots: [], neverTakes: true };
     const run = setUp([older, { height: 120, checkpoints: [120], neverTakes: true }, { down: true }]);
     const recorded: number[][] = [];

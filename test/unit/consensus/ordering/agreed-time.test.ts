@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
-import { AgreedTime } from "../../../../server/consensus/ordering/agreed-time.ts";
+import { AgreedTime } from "../../../../server/consensus/policy/agreed-time.ts";
 import { Clocks } from "../../../../server/consensus/state/clocks.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { BatchFetcher } from "../../../../server/consensus/ordering/batch-fetcher.ts";
+import { BatchFetcher } from "../../../../server/consensus/policy/batch-fetcher.ts";
 import { Arrivals } from "../../../../server/consensus/state/arrivals.ts";
 import { coreView, GENESIS } from "../../../simulation/core-replica.ts";
 

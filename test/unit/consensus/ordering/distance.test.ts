@@ -1,8 +1,8 @@
 /** What a leader measures, and when it waits for a closed loop (protocol section 4, "Distance"). */
 import { describe, expect, test } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
-import { ClosedLoop } from "../../../../server/consensus/ordering/closed-loop.ts";
-import { Distance } from "../../../../server/consensus/ordering/distance.ts";
+import { ClosedLoop } from "../../../../server/consensus/policy/closed-loop.ts";
+import { Distance } from "../../../../server/consensus/policy/distance.ts";
 
 describe("a leader's estimate of network distance", () => {
   function leader(roundTripUs = 50_000) {

@@ -8,7 +8,7 @@ import {
   elapsedMsOf,
   encodeBatch,
 } from "../../../../protocol/ordering/batch.ts";
-import { ElapsedTime } from "../../../../server/consensus/ordering/elapsed-time.ts";
+import { ElapsedTime } from "../../../../server/consensus/policy/elapsed-time.ts";
 import { type ClusterOptions, CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { Chain } from "../../../../server/consensus/agreement/chain.ts";
-import { QuorumFirst } from "../../../../server/consensus/ordering/quorum-first.ts";
+import { QuorumFirst } from "../../../../server/consensus/policy/quorum-first.ts";
 import type { CoreContext } from "../../../../server/consensus/state/context.ts";
 
 const ORDINARY_US = 1_000_000;

@@ -10,7 +10,7 @@ import { RESULTS_PACE } from "../../../../protocol/base/limits.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { hashName } from "../../../../protocol/ordering/request.ts";
-import { Batching } from "../../../../server/consensus/ordering/batching.ts";
+import { Batching } from "../../../../server/consensus/policy/batching.ts";
 import { lotOf } from "../../../../server/consensus/queue/admission.ts";
 import { costOf, type PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
 import { resultCosts } from "../../../../server/consensus/queue/debts.ts";

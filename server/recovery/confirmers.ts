@@ -15,7 +15,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { Roots } from "./offers.ts";
 
-export interface WitnessesOptions {
+export interface ConfirmersOptions {
   readonly view: View;
   /** The fetching replica, whose earlier roots do not count. */
   readonly self?: ReplicaId;
@@ -25,8 +25,8 @@ export interface WitnessesOptions {
   readonly contradictsItself?: (member: ReplicaId) => void;
 }
 
-export class Witnesses {
-  readonly #options: WitnessesOptions;
+export class Confirmers {
+  readonly #options: ConfirmersOptions;
   readonly #members: readonly ReplicaId[];
   readonly #computed = new Map<number, Digest>();
   /** The members' roots as they were when the computation at their instance began. */
@@ -36,7 +36,7 @@ export class Witnesses {
   readonly #excused = new Set<ReplicaId>();
   readonly #reported = new Set<ReplicaId>();
 
-  constructor(options: WitnessesOptions) {
+  constructor(options: ConfirmersOptions) {
     this.#options = options;
     const { view, self, donor } = options;
     this.#members = view.members.map((member) => member.id).filter((id) => id !== self && id !== donor);

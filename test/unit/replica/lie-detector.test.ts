@@ -4,7 +4,7 @@ import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { Observations } from "../../../server/health/observations.ts";
 import type { DriverObserver } from "../../../server/ports/observer.ts";
-import { Witness } from "../../../server/replica/witness.ts";
+import { LieDetector } from "../../../server/replica/lie-detector.ts";
 import { Reconfigured } from "../protocol/view-fixture.ts";
 
 const { genesis } = new Reconfigured({ n: 4 });
@@ -18,7 +18,7 @@ function witnessing(view: View = genesis) {
   const observations = new Observations({ warn: log, error: log }, () => clock.nowMs);
   const observer: Partial<DriverObserver> = { fault() {}, observed: (seen) => observations.add(seen) };
   const seen = (at = view) => observations.list(at).map(({ replica, kind, leader }) => [replica, kind, leader]);
-  return { witness: new Witness(view, 1, observer as DriverObserver), seen, clock, logged };
+  return { witness: new LieDetector(view, 1, observer as DriverObserver), seen, clock, logged };
 }
 
 describe("a replica's observations", () => {

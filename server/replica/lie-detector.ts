@@ -19,7 +19,7 @@ type Vote = MessageOf<"WRITE" | "ACCEPT" | "SIGNED_ACCEPT">;
 /** A vote is compared if it arrives fewer than this many instances early or late. */
 const SLOTS = 8;
 
-export class Witness {
+export class LieDetector {
   /** The given observer, which now also learns which faults are lies. */
   readonly observer: DriverObserver;
   readonly #view: View;
