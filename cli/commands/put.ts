@@ -105,7 +105,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
     .addOption(
-      new Option("--expect <revision>", "expected revision of the key, or 'absent' if the key must not exist")
+      new Option("--expect <revision>", "expected revision of the key, or 0 or 'absent' if the key must not exist")
         .argParser(parseExpectation)
         .makeOptionMandatory(),
     )

@@ -36,8 +36,9 @@ export function parseRevision(text: string): bigint {
   return revision;
 }
 
+/** 0 is the revision that `kv cas` prints for a missing key. */
 export function parseExpectation(text: string): bigint | "absent" {
-  return text === "absent" ? text : parseRevision(text);
+  return text === "absent" || text === "0" ? "absent" : parseRevision(text);
 }
 
 export function parseLease(text: string): string {

@@ -60,9 +60,10 @@ describe("kv's parser of numeric options", () => {
   test("parses revisions exactly, and accepts only positive safe integers", () => {
     expect(parseRevision("9007199254740991")).toBe(9_007_199_254_740_991n);
     expect(parseExpectation("absent")).toBe("absent");
+    expect(parseExpectation("0")).toBe("absent");
     expect(parseExpectation("7")).toBe(7n);
     refuses(parseRevision, ["0", "-1", "1.5", "9007199254740992", "absent", "", "0x1", "99999999999999999999"]);
-    refuses(parseExpectation, ["Absent", "0", ""]);
+    refuses(parseExpectation, ["Absent", "-1", ""]);
   });
 
   test("parses the put and get weights of kv bench --mix, and rejects malformed or all-zero ones", () => {
