@@ -41,6 +41,7 @@ interface ExportOptions extends RangeBounds {
   readonly consistency: Consistency;
   readonly revision?: bigint;
   readonly marks: boolean;
+  readonly nested?: true;
   readonly format?: ConfigFormat;
 }
 
@@ -97,8 +98,8 @@ export function importCommand(io: Io): Command {
           "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. An export that lacks lines gets a warning.\n" +
           "At the first invalid line, the import prints the line number and exits with code 2. Earlier records remain written. It is safe\n" +
           "to repeat an import. --timeout limits each put (default: 15s).\n" +
-          "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written. A list, a null or a\n" +
-          "repeated name is refused before anything is written.\n" +
+          "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written; a list, a null or an\n" +
+          "empty object is stored as JSON text. The whole file is checked before anything is written.\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
           "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. The history is kept\n" +
@@ -242,6 +243,7 @@ export function exportCommand(io: Io): Command {
     .addOption(
       new Option("--format <format>", "write a configuration file instead of JSON lines").choices(CONFIG_FORMATS),
     )
+    .option("--nested", "with --format json or yaml, rebuild nested objects and lists")
     .addOption(revisionOption())
     .option("--no-marks", "write only the records, without the prefix and the number of keys")
     .addOption(base64Option())
@@ -257,11 +259,13 @@ export function exportCommand(io: Io): Command {
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
           "recognizes a file that is cut short or covers another prefix. An export without keys is empty.\n" +
           "--format writes one flat object of strings, or a .env file, with the prefix removed from the keys. If a key or value does not\n" +
-          "fit the format, nothing is written.",
+          "fit the format, nothing is written. --nested splits the names at each /, and turns the JSON text that kv import stores back\n" +
+          "into lists, null and empty objects; other values are strings. It refuses a key a together with a key a/b.\n" +
+          "--format env warns of lines that a shell or python-dotenv would execute or misread. Never source what others can write.",
         examples: [
           "kv export > backup.jsonl",
           "kv export --prefix shop/ --revision 12",
-          "kv export --prefix config/ --format yaml",
+          "kv export --prefix config/ --format yaml --nested",
           "kv export --consistency local > rescued.jsonl",
         ],
       }),
@@ -269,13 +273,15 @@ export function exportCommand(io: Io): Command {
     .action(async (options: ExportOptions, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
-      const { consistency, revision, format } = options;
+      const { consistency, revision, format, nested } = options;
+      if (nested && format !== "json" && format !== "yaml") throw usageError("--nested needs --format json or yaml");
       if (options.prefix === "") throw usageError("--prefix is empty; omit it to export all keys");
       const range = rangeOf(options);
       const prefix = "prefix" in range ? range.prefix : EMPTY;
       const write = async (kv: BytesKv): Promise<void> => {
         const records = entriesWithLeases(kv, { ...range, consistency, revision });
-        if (format) await (await import("../import/config-files.ts")).writeConfig(io, records, { format, prefix });
+        if (format)
+          await (await import("../import/config-export.ts")).writeConfig(io, records, { format, prefix, nested });
         else if (options.marks) await writeLines(io, markedLines(records, prefix), (line) => line);
         else await writeLines(io, records, recordLine);
       };

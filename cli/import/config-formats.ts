@@ -6,13 +6,23 @@ export type ConfigFormat = (typeof CONFIG_FORMATS)[number];
 /** `name` is the key without the prefix. */
 export type Setting = readonly [name: string, value: string];
 
-/** A file is parsed as a whole, which takes many times its size in memory. */
+export interface ConfigOptions {
+  readonly format: ConfigFormat;
+  readonly prefix: Uint8Array;
+}
+
+/** A file is checked as a whole, which takes many times its size in memory. */
 export const CONFIG_BYTES_MAX = 4 * 1024 * 1024;
+export const TOO_LARGE = `the configuration exceeds ${CONFIG_BYTES_MAX / 2 ** 20} MiB; use JSON lines, without --format`;
+
+/** Lists and objects inside of the outermost object. */
+export const DEPTH_MAX = 100;
+export const TOO_DEEP = `the configuration is nested more than ${DEPTH_MAX} levels deep`;
 
 const DESCRIPTIONS: Record<ConfigFormat, string> = { json: "a plain JSON object", yaml: "YAML", env: "a .env file" };
 
 export function adviseFormat(format: ConfigFormat): string {
-  return `if this is ${DESCRIPTIONS[format]}, use: kv import FILE --format ${format} --prefix PREFIX`;
+  return `if this is ${DESCRIPTIONS[format]}, use --format ${format} --prefix PREFIX`;
 }
 
 /** Judges by the first line that is not a comment, and serves only for advice. */

@@ -1,110 +1,64 @@
 /**
- * Reads the settings of a JSON or YAML object. Nested names are joined with a slash. YAML's failsafe schema parses both
- * formats, because it converts no scalar: `1.10`, `007` and `no` stay as written.
+ * Reads the settings of a JSON or YAML object. Nested names are joined with a slash. Lists, null and empty objects
+ * become JSON text. One parser reads both formats, and converts no scalar: `1.10`, `007` and `no` stay as written.
  */
-import { type Document, isScalar, LineCounter, type Node, parseDocument, visit } from "yaml";
+import { utf8 } from "../../protocol/base/bytes.ts";
+import { jsonExcess } from "../../protocol/base/json-limits.ts";
+import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { jsonFaults, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
-import type { Setting } from "./config-formats.ts";
-
-const ALIASES_MAX = 10_000;
-const DEPTH_MAX = 100;
+import { DEPTH_MAX, type Setting, TOO_DEEP } from "./config-formats.ts";
+import { type Entry, jsonText, Literal, NULL, type Value } from "./config-values.ts";
+import { NamedKeys } from "./named-keys.ts";
+import { NESTING_MAX } from "./yaml-pieces.ts";
+import { parseYamlValue, type YamlValue } from "./yaml-values.ts";
 
 /** @throws LineError */
-export function parseJsonSettings(text: string): Iterable<Setting> {
+export function parseJsonValue(text: string): YamlValue {
+  // The syntax check holds a set of names for each level.
+  if (jsonExcess(text, Number.POSITIVE_INFINITY, NESTING_MAX) !== null) throw new LineError(TOO_DEEP);
   const { syntax } = jsonFaults(text);
   if (syntax !== null) {
-    const advice = /(^|\s)\/[/*]|,\s*\}/.test(text) ? "; JSON allows no comments or trailing commas" : "";
+    const advice = /(^|\s)\/[/*]|,\s*[}\]]/.test(text) ? "; JSON allows no comments or trailing commas" : "";
     throw new LineError(`not JSON (${syntax})${advice}`);
   }
   // In valid JSON, a tab is always whitespace; YAML forbids it in some places.
-  return parseYamlSettings(text.replaceAll("\t", " "));
+  return parseYamlValue(text.replaceAll("\t", " "));
 }
 
-/** @throws LineError, also during the iteration */
-export function parseYamlSettings(text: string): Iterable<Setting> {
-  const root = parseRoot(text);
-  if (root instanceof Map) return flatten(root, []);
+/** `note` is called after the last setting. @throws LineError */
+export function* settingsOf({ value: root, warnings }: YamlValue, note: (text: string) => void): Generator<Setting> {
   // The file has only comments or document markers.
-  if (root === null || root === "") return [];
-  throw new LineError("the file is not an object of names and values");
-}
+  if ((root instanceof Literal ? root.text : root) === "") return;
+  if (!Array.isArray(root)) throw new LineError("the file is not an object of names and values");
+  const [asJson, withSlash] = [new NamedKeys("setting"), new NamedKeys("name")];
 
-function parseRoot(text: string): unknown {
-  const lineCounter = new LineCounter();
-  const refuse = (offset: number, why: string): never => {
-    throw new LineError(`line ${lineCounter.linePos(offset).line}: ${why}`);
-  };
-  try {
-    // Pretty errors quote lines, which may hold secrets. The library's check for unique keys takes quadratic time.
-    const document = parseDocument(text, {
-      schema: "failsafe",
-      merge: true,
-      prettyErrors: false,
-      uniqueKeys: false,
-      lineCounter,
-    });
-    visit(document, {
-      Scalar(role, { type, source = "", range }) {
-        // Text from a web page. YAML takes such indentation as part of the name, and such a colon as no separator.
-        if (role !== "value" && type === "PLAIN" && /(^|:)\u00a0/.test(source))
-          refuse(range?.[0] ?? 0, "a no-break space (U+00A0) is next to a name; replace it with an ordinary space");
-      },
-    });
-    for (const { code, pos, message } of document.errors)
-      refuse(
-        pos[0],
-        code === "MULTIPLE_DOCS" ? "a second document begins; import each one separately" : `not YAML (${message})`,
-      );
-    checkNodes(document, (node, why) => refuse(node.range?.[0] ?? 0, why));
-    return document.toJS({ mapAsMap: true, maxAliasCount: ALIASES_MAX });
-  } catch (error) {
-    if (error instanceof LineError || !(error instanceof Error)) throw error;
-    // The library throws plain errors for bad aliases and merges, and overflows the stack on deep nesting.
-    throw new LineError(`the object cannot be expanded (${error.message})`);
-  }
-}
-
-/** Refuses what the conversion to maps and strings would hide. */
-function checkNodes(document: Document, refuse: (node: Node, why: string) => never): void {
-  const checkTag = (node: Node): void => {
-    if (node.tag && !/^tag:yaml.org,2002:(str|int|float|bool|map|merge)$/.test(node.tag))
-      refuse(node, "a YAML tag cannot be stored; put a value that begins with ! in quotes");
-  };
-  visit(document, {
-    Map(_, map) {
-      checkTag(map);
-      const names = new Set<unknown>();
-      for (const { key } of map.items) {
-        if (!isScalar(key)) refuse(map, "a name is not text; put a value that begins with { in quotes");
-        if (names.has(key.source)) refuse(key, `${quoted(key.source)} appears twice; remove one`);
-        names.add(key.source);
+  function* flatten(entries: readonly Entry[], path: string, depth: number): Generator<Setting> {
+    if (depth > DEPTH_MAX) throw new LineError(TOO_DEEP);
+    for (const { name: own, value } of entries) {
+      const name = path + own;
+      // At the top, a slash is how a flat export writes nested names.
+      if (depth > 0 && own.includes("/")) withSlash.add(utf8(own.slice(0, 100)));
+      if (typeof value === "string") yield [name, value];
+      else if (value instanceof Literal && value !== NULL) yield [name, value.text];
+      else if (Array.isArray(value) && value.length > 0) yield* flatten(value, `${name}/`, depth + 1);
+      else {
+        asJson.add(utf8(name.slice(0, 100)));
+        yield [name, storedText(name, value, depth + 1)];
       }
-    },
-    Scalar(role, scalar) {
-      checkTag(scalar);
-      if (
-        role === "value" &&
-        scalar.type === "PLAIN" &&
-        !scalar.tag &&
-        /^(~|null|Null|NULL)$/.test(scalar.source ?? "")
-      )
-        refuse(scalar, 'null cannot be stored; remove the setting, or write "" or "null"');
-    },
-  });
-}
-
-function* flatten(map: ReadonlyMap<string, unknown>, parents: readonly string[]): Generator<Setting> {
-  if (parents.length > DEPTH_MAX)
-    throw new LineError(`${quoted(parents[0])} contains itself, or has more than ${DEPTH_MAX} levels`);
-  for (const [own, value] of map) {
-    const path = [...parents, own];
-    const name = path.join("/");
-    if (typeof value === "string") yield [name, value];
-    else if (value instanceof Map && value.size > 0) yield* flatten(value, path);
-    else {
-      const what = Array.isArray(value) ? "a list" : value === null ? "a name without a value" : "an empty object";
-      throw new LineError(`${quoted(name)} is ${what}, which cannot be stored; write it as a string, or remove it`);
     }
   }
+
+  yield* flatten(root, "", 0);
+  for (const warning of warnings) note(`warning: ${warning}`);
+  if (asJson.count > 0) note(`lists, null and empty objects are stored as JSON text: ${asJson}`);
+  if (withSlash.count > 0) note(`kv export --nested will take the / in ${withSlash} for a further level`);
+}
+
+function storedText(name: string, value: Value, depth: number): string {
+  const text = jsonText(value, { depth, charactersMax: VALUE_BYTES_MAX });
+  if (text !== null) return text;
+  throw new LineError(
+    `${quoted(name.slice(0, 100))}: as JSON text, the list exceeds the ${VALUE_BYTES_MAX} bytes of a value; split it`,
+  );
 }

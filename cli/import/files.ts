@@ -174,7 +174,7 @@ function adviseOn(lines: readonly Uint8Array[]): string {
   const format = guessFormat(text);
   // The lines after a comment may not have arrived yet.
   if (format === null && /^\s*(#|\/[/*])/.test(text))
-    return "; for a configuration file, use kv import with --format json, yaml or env";
+    return "; for a configuration file, use --format json, yaml or env";
   return format === null || format === "records" ? "" : `; ${adviseFormat(format)}`;
 }
 

@@ -1,15 +1,15 @@
 /** Counts keys, and names the first ones in a message. */
 import { counted, printable } from "../terminal/text.ts";
 
-const NAMED_MAX = 3;
-
 export class NamedKeys {
   count = 0;
   readonly #first: string[] = [];
   readonly #noun: string;
+  readonly #namedMax: number;
 
-  constructor(noun = "key") {
+  constructor(noun = "key", namedMax = 3) {
     this.#noun = noun;
+    this.#namedMax = namedMax;
   }
 
   get first(): string | undefined {
@@ -17,11 +17,11 @@ export class NamedKeys {
   }
 
   add(key: Uint8Array): void {
-    if (this.count++ < NAMED_MAX) this.#first.push(printable(key.subarray(0, 100)));
+    if (this.count++ < this.#namedMax) this.#first.push(printable(key.subarray(0, 100)));
   }
 
   toString(): string {
-    const names = [...this.#first, ...(this.count > NAMED_MAX ? ["…"] : [])].join(", ");
+    const names = [...this.#first, ...(this.count > this.#namedMax ? ["…"] : [])].join(", ");
     return `${counted(this.count, this.#noun)} (${names})`;
   }
 }

@@ -11,7 +11,7 @@ export const JSON_VALUES_MAX = 20_000;
 const DEPTH_MAX = 32;
 
 /** Which limit the text exceeds, or null. Allocates nothing, and does not check the syntax. */
-export function jsonExcess(text: string, valuesMax = JSON_VALUES_MAX): string | null {
+export function jsonExcess(text: string, valuesMax = JSON_VALUES_MAX, depthMax = DEPTH_MAX): string | null {
   let [values, depth, inString] = [0, 0, false];
   for (let at = 0; at < text.length; at++) {
     const character = text[at];
@@ -20,7 +20,7 @@ export function jsonExcess(text: string, valuesMax = JSON_VALUES_MAX): string | 
     if (inString) continue;
     const opens = character === "[" || character === "{";
     if (character === "]" || character === "}") depth--;
-    if (opens && ++depth > DEPTH_MAX) return `is nested more than ${DEPTH_MAX} levels deep`;
+    if (opens && ++depth > depthMax) return `is nested more than ${depthMax} levels deep`;
     if ((opens || character === ",") && ++values > valuesMax) return `has more than ${valuesMax} values`;
   }
   return null;

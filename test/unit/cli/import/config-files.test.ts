@@ -4,16 +4,16 @@
 import { Readable } from "node:stream";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { parseConfig, writeConfig } from "../../../../cli/import/config-files.ts";
+import { writeConfig } from "../../../../cli/import/config-export.ts";
+import { parseConfig } from "../../../../cli/import/config-files.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../../../../cli/import/config-formats.ts";
-import { EMPTY, textOf, utf8 } from "../../../../protocol/base/bytes.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newCluster } from "../commands/fake-cluster.ts";
 import { testIo } from "../streams.ts";
 
 function parse(format: ConfigFormat, file: string | Uint8Array): Record<string, string> {
-  const records = parseConfig(Buffer.from(file), { format, prefix: EMPTY });
-  return Object.fromEntries(records.map(({ key, value }) => [textOf(key), textOf(value)]));
+  return Object.fromEntries(parseConfig(Buffer.from(file), { format, prefix: EMPTY }).settings);
 }
 
 const SETTINGS = { agent: "007", city: "Zürich", debug: "no", empty: "", pem: "a\nb", version: "1.10" };
@@ -64,7 +64,7 @@ describe.for(CONFIG_FORMATS)("a configuration in the format %s", (format) => {
       expect(Object.entries(parse(format, io.out()))).toEqual([[name, value]]);
       return true;
     });
-    await fc.assert(roundTrip, { numRuns: 500 });
+    await fc.assert(roundTrip, { numRuns: 500, seed: 1 });
   });
 });
 
@@ -73,6 +73,19 @@ test.for<[ConfigFormat, string, object]>([
   ["yaml", "a: &a {x: 1, y: 2}\nb:\n  y: 3\n  <<: *a", { "a/x": "1", "a/y": "2", "b/x": "1", "b/y": "3" }],
   ["yaml", "%YAML 1.1\n---\nno: 010\n1.0: !!float 1.50", { no: "010", "1.0": "1.50" }],
   ["yaml", "# nothing", {}],
+  [
+    "json",
+    '{"a":[1.0, "1", {"2":null, "1":[]}],"b":{},"c":null}',
+    { a: '[1.0,"1",{"2":null,"1":[]}]', b: "{}", c: "null" },
+  ],
+  [
+    "yaml",
+    "a:\n- 80\n- 007\n- no\n- true\n- !!str 1\n-\n- b:\nc: ~\nd: '~'",
+    { a: '[80,"007","no",true,"1",null,{"b":null}]', c: "null", d: "~" },
+  ],
+  ["yaml", "a: &a {x: 1}\nb: [{<<: [*a, {x: 2, y: 2}]}]", { "a/x": "1", b: '[{"x":1,"y":2}]' }],
+  ["yaml", "&k a: &v 1\nb: &v 2\nc: *v\nd: *k\n'<<': e", { a: "1", b: "2", c: "2", d: "a", "<<": "e" }],
+  ["yaml", "a: !!omap [x: 1, y: 2]", { "a/x": "1", "a/y": "2" }],
   ["yaml", '"\u00a0a": b:\u00a0c', { "\u00a0a": "b:\u00a0c" }],
   [
     "env",
@@ -86,9 +99,8 @@ test.for<[ConfigFormat, string, object]>([
 test.for<[ConfigFormat, string, string]>([
   ["json", '{"a":1,\n"a":2}', 'line 2: "a" appears twice'],
   ["json", '{"a/b":1,"a":{"b":2}}', '"a/b" appears twice'],
-  ["json", '{"a":[1]}', '"a" is a list'],
-  ["json", '{"a":{}}', "an empty object"],
-  ["json", '{"a":null}', "null cannot be stored"],
+  ["json", '{"a":[{"b":1,"b":2}]}', '"b" appears twice'],
+  ["json", '{"header":{"revision":2},"kvs":[{"key":"YQ=="}]}', "output of etcdctl"],
   ["json", '{"":1}', "empty name"],
   ["json", '{"a":"\\ud800"}', "surrogate"],
   ["json", '{"a":1,}', "not JSON (line 1"],
@@ -98,7 +110,11 @@ test.for<[ConfigFormat, string, string]>([
   ["yaml", "a: !secret b", "tag"],
   ["yaml", "a: {{ b }}", "a name is not text"],
   ["yaml", "a: &a\n  b: *a", "contains itself"],
-  ["yaml", "a: *b", "cannot be expanded"],
+  ["yaml", "a: *b", "line 1: an alias has no anchor"],
+  ["yaml", "a: !join [b]", "tag"],
+  ["yaml", "a: [!secret b]", "tag"],
+  ["yaml", "<<: [a]", "needs an object"],
+  ["yaml", "a: !!omap [b: 1, b: 2]", "one name"],
   ["yaml", "a:\n\tb: 1", "line 2: not YAML"],
   ["yaml", "a:\u00a01\nb: 2", "line 1: a no-break space"],
   ["yaml", "a:\n\u00a0\u00a0b: 1", "line 2: a no-break space"],
@@ -112,6 +128,20 @@ test.for<[ConfigFormat, string, string]>([
   ["env", 'A="C:\\temp"', "single quotes"],
 ])("the %s file %j is refused with: %s", ([format, file, why]) => {
   expect(() => parse(format, file)).toThrow(why);
+});
+
+test.for<[string, string | null]>([
+  ["a: 1\n\n# b\ncolor: #ff0000", "line 4: YAML takes the text from # on for a comment"],
+  ["a: #fff\nb: 1px solid #ccc\nc: Issue #12", "lines 1, 2, 3: YAML takes the text from #"],
+  ["password: &Xy7", "line 1: YAML takes the word that begins with &"],
+  ["a: &Co Ltd", "line 1: YAML takes the word that begins with &"],
+  ["a: \u00a015s", "line 1: YAML takes a no-break space"],
+  ["a: [1]\nb: {}\nc: null", "stored as JSON text: 3 settings (a, b, c)"],
+  ["a:\n  example.com/b: 1", "--nested will take the / in 1 name (example.com/b)"],
+  ["a: # none\nb: 80 #default\nc: '#fff'\nd: #note\n  e: &e\nf: *e\ng: &g {h: 1}", null],
+])("importing the YAML file %j says: %s", ([file, note]) => {
+  const { notes } = parseConfig(utf8(file), { format: "yaml", prefix: EMPTY });
+  expect(notes).toEqual(note === null ? [] : [expect.stringContaining(note)]);
 });
 
 test("aliases cannot expand a configuration beyond its limit", () => {

@@ -1,0 +1,79 @@
+// Tier: slow-unit
+/** `kv export --nested`, and the warnings of `kv export --format env`. */
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { parse as parseYaml } from "yaml";
+import { parseConfig } from "../../../../cli/import/config-files.ts";
+import type { Setting } from "../../../../cli/import/config-formats.ts";
+import { nestedJson, nestedYaml } from "../../../../cli/import/config-nested.ts";
+import { envWarnings } from "../../../../cli/import/env-hazards.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+import { newCluster } from "../commands/fake-cluster.ts";
+
+describe.for([
+  ["json", nestedJson],
+  ["yaml", nestedYaml],
+] as const)("a nested export as %s", ([format, write]) => {
+  test("has the structure of the imported file, and strings outside of lists", async () => {
+    const { kv } = newCluster();
+    const file = { db: { port: 5432, hosts: [{ name: "a", port: 1 }], tls: null }, "db.x": {}, tags: [] };
+    await kv("import - --format json --prefix app/", JSON.stringify(file));
+    const { out } = await kv(`export --format ${format} --prefix app/ --nested`);
+    expect(format === "json" ? JSON.parse(out) : parseYaml(out)).toEqual({ ...file, db: { ...file.db, port: "5432" } });
+  });
+
+  test("is imported as the same keys and values", () => {
+    const step = fc.constantFrom("a", "a.", "", "1", "<<", "__proto__", "é\n", "x".repeat(1_100));
+    const names = fc.array(step, { minLength: 1, maxLength: 3 }).map((steps) => `k/${steps.join("/")}`);
+    const odd = ["[1, 2]", "[1.0,1E5,-0]", '["\\u0061"]', '[{"2":1,"1":2}]', '[{"a":1,"a":2}]', "[a]", "~", "", "{ }"];
+    const deep = [98, 100].map((depth) => `${"[".repeat(depth)}1${"]".repeat(depth)}`);
+    const values = fc.oneof(fc.json({ maxDepth: 2 }), fc.constantFrom("null", "{}", "[]", ...odd, ...deep));
+    const property = fc.property(fc.dictionary(names, values, { minKeys: 1, maxKeys: 4 }), (stored) => {
+      const keys = Object.keys(stored).sort();
+      const settings = keys.map((key): Setting => [key, stored[key] ?? ""]);
+      if (keys.some((key) => keys.some((other) => other.startsWith(`${key}/`))))
+        expect(() => write(settings)).toThrow("cannot be both");
+      else expect([...parseConfig(utf8(write(settings)), { format, prefix: EMPTY }).settings]).toEqual(settings);
+    });
+    fc.assert(property, { numRuns: 200, seed: 1 });
+  });
+
+  test("writes nothing if a key is also the parent of another", async () => {
+    const { kv } = newCluster();
+    await kv("import - --format yaml", "a: 1\na.b: 2\na/b: 3");
+    const err = expect.stringContaining('"a" cannot be both a value and the object that holds "a/b"');
+    expect(await kv(`export --format ${format} --nested`)).toMatchObject({ code: 2, out: "", err });
+  });
+
+  test("is refused if an import would find it too deep", () => {
+    expect(() => write([["a/".repeat(101), "1"]])).toThrow("more than 100 levels");
+  });
+});
+
+test.for(["", " --format env"])("export --nested%s is a usage error", async (flags) => {
+  const err = expect.stringContaining("--nested needs --format json or yaml");
+  expect(await newCluster().kv(`export --nested${flags}`)).toMatchObject({ code: 2, err });
+});
+
+test.for([
+  ["OPTIND", "x[$(date)]", "special meaning"],
+  ["PATH", "/tmp", "special meaning"],
+  ["LD_PRELOAD", "a.so", "special meaning"],
+  ["db.host", "a", "as a command"],
+  ["1A", "a", "as a command"],
+  ["A", "D:\\archive\\", "ends in a backslash"],
+  ["A", "\\\\server", "two backslashes"],
+  ["A", "Dear $\u007bcustomer}", "would expand"],
+  ["MY_PATH", "C:\\new $HOME $(date) {a}", null],
+] as const)("the warning about %s=%s in a .env file is: %s", ([name, value, why]) => {
+  const warnings = envWarnings([[name, value]], utf8("app/"));
+  expect(warnings).toEqual(why === null ? [] : [expect.stringContaining(why)]);
+  for (const warning of warnings) expect(warning).toContain(`(app/${name})`);
+});
+
+test("a warning changes neither the .env file nor the exit code", async () => {
+  const { kv } = newCluster();
+  await kv("put app/OPTIND 1");
+  const err = expect.stringMatching(/^kv: warning: .*app\/OPTIND/);
+  expect(await kv("export --format env --prefix app/")).toMatchObject({ code: 0, out: "OPTIND=1\n", err });
+});
