@@ -1,8 +1,12 @@
-/** `kv restore`: returns the keys with a prefix to an earlier state, after a preview. */
+/**
+ * `kv restore`: returns the keys with a prefix to an earlier state, or to that of a configuration file, after a
+ * preview.
+ */
 import { Command, Option } from "commander";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
+import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
@@ -19,6 +23,7 @@ import { writeLines } from "./range.ts";
 interface RestoreOptions extends ArgumentForm {
   readonly prefix?: string;
   readonly revision?: bigint;
+  readonly format?: ConfigFormat;
   readonly keepNew?: true;
   readonly skipForbidden?: true;
   readonly dryRun?: true;
@@ -36,6 +41,11 @@ export function restoreCommand(io: Io): Command {
     .addOption(
       new Option("--revision <revision>", "restore from this revision instead of a file").argParser(parseRevision),
     )
+    .addOption(
+      new Option("--format <format>", "make the prefix equal to a configuration file, read as by kv import")
+        .choices(CONFIG_FORMATS)
+        .conflicts("revision"),
+    )
     .option("--keep-new", "do not delete keys that did not exist then")
     .option("--skip-forbidden", "leave the keys alone that rights or rules do not let this client change")
     .option("--dry-run", "only print the changes")
@@ -51,11 +61,16 @@ export function restoreCommand(io: Io): Command {
           "needs their space. If a key changes after the preview, the command stops with exit code 4 and can be run again.\n" +
           "It refuses to delete by an export that lacks lines or covers less than the prefix (exit code 2), and warns before it deletes\n" +
           "by a file without the marks of kv export.\n" +
+          "With --format, it refuses a file without settings, and one that would replace all keys with others (exit code 2).\n" +
           "Keys that had a lease, and new keys that have one, are left alone. The earlier values must fit in memory.",
         json:
           'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}; ' +
           '"forbidden":1 if changes were skipped; "incomplete":true if the file may lack keys with the prefix',
-        examples: ["kv restore --prefix shop/ --revision 12 --dry-run", "kv restore backup.qsnap --prefix shop/"],
+        examples: [
+          "kv restore --prefix shop/ --revision 12 --dry-run",
+          "kv restore backup.qsnap --prefix shop/",
+          "kv restore settings.yaml --format yaml --prefix config/ --yes",
+        ],
       }),
     )
     .action(async (file: string | undefined, options: RestoreOptions, command: Command) => {
@@ -72,8 +87,12 @@ export function restoreCommand(io: Io): Command {
       const explain = (error: unknown): never => {
         throw withLoadingCommands(error, { io, command, file });
       };
-      const saved =
-        file === undefined ? null : await earlierFile(io, globals, { file, prefix, keepNew }).catch(explain);
+      const read = async (file: string): Promise<Earlier> => {
+        if (!options.format) return await earlierFile(io, globals, { file, prefix, keepNew }).catch(explain);
+        const { earlierConfig } = await import("../restore/configuration.ts");
+        return await earlierConfig(io, file, { format: options.format, prefix });
+      };
+      const saved = file === undefined ? null : await read(file);
       await withKv(globals, io, async (kv) => {
         const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint));
         // A wrong file or a mistyped prefix would otherwise delete every key.
@@ -81,9 +100,10 @@ export function restoreCommand(io: Io): Command {
           const count = keepNew ? 0 : await kv.count({ prefix });
           const loss = count > 0 ? `, so a restore would delete every such key (now ${count})` : "";
           const lack = earlier.lack === null ? "" : `${earlier.lack}. `;
-          throw usageError(
-            `${lack}${file ?? `revision ${revision}`} has no key that begins with ${printable(prefix)}${loss}; nothing was changed`,
-          );
+          const what = options.format
+            ? `the input has no settings for the keys that begin with ${printable(prefix)}`
+            : `${file ?? `revision ${revision}`} has no key that begins with ${printable(prefix)}`;
+          throw usageError(`${lack}${what}${loss}; nothing was changed`);
         }
         await restore(kv, { io, format, prefix, earlier, options });
       });
@@ -106,7 +126,7 @@ async function restore(
   const forbidden = new Map([...standing.forbidden, ...(options.skipForbidden ? doubtful : [])]);
   const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;
   const plan = { ...wanted, changes, forbidden: forbidden.size };
-  const warnings = judgeSource(earlier, changes);
+  const warnings = judgeSource(earlier, plan);
   await writeLines(io, changes, ({ type, key }) =>
     format === "json" ? JSON.stringify({ type, ...bytesField("key", key) }) : `${type}\t${printable(key)}`,
   );

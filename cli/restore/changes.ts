@@ -34,6 +34,8 @@ export interface Plan {
   readonly unchanged: number;
   /** Keys that are left alone because they had a lease, or are new and have one. */
   readonly leased: number;
+  /** Keys that both states have. */
+  readonly shared: number;
 }
 
 /** Empties `earlier`. */
@@ -44,10 +46,10 @@ export async function planOf(
   keepsNew: boolean,
 ): Promise<Plan> {
   const changes: Change[] = [];
-  let [unchanged, leased] = [0, 0];
+  let [unchanged, leased, shared] = [0, 0, 0];
   for await (const { key, value: now, lease, modRevision, writer } of entriesWithLeases(kv, { prefix, stamps: true })) {
     const value = earlier.get(latin1(key));
-    earlier.delete(latin1(key));
+    if (earlier.delete(latin1(key))) shared++;
     const present = { revision: modRevision, valueBytes: now.length, writer };
     if (value === null || (value === undefined && lease)) leased++;
     else if (value === undefined ? keepsNew : !lease && Buffer.compare(value, now) === 0) unchanged++;
@@ -58,7 +60,7 @@ export async function planOf(
     else leased++;
   }
   earlier.clear();
-  return { changes: changes.sort((a, b) => Buffer.compare(a.key, b.key)), unchanged, leased };
+  return { changes: changes.sort((a, b) => Buffer.compare(a.key, b.key)), unchanged, leased, shared };
 }
 
 /** Divides the changes into transactions, in their order. */

@@ -15,7 +15,7 @@ import type { Globals } from "../input/globals.ts";
 import { LineError } from "../input/jsonl.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
-import type { Change, EarlierValues } from "./changes.ts";
+import type { EarlierValues, Plan } from "./changes.ts";
 
 export interface Earlier {
   readonly values: EarlierValues;
@@ -24,7 +24,7 @@ export interface Earlier {
   /** Why the values may come from more than one state, or null. */
   readonly mixture: string | null;
   /** A marked file states its range and its end, but its values may have been edited. */
-  readonly trust: "proven" | "marked" | "none";
+  readonly trust: "proven" | "marked" | "configuration" | "none";
   /** The source is from etcdctl and all its values are empty, as with `--keys-only`. */
   readonly isKeysOnly: boolean;
 }
@@ -98,7 +98,7 @@ export async function earlierFile(
  * Returns the warnings about changes that may rest on a wrong source.
  * @throws CommandExit (usage) if they would destroy data
  */
-export function judgeSource({ lack, mixture, trust, isKeysOnly }: Earlier, changes: readonly Change[]): string[] {
+export function judgeSource({ lack, mixture, trust, isKeysOnly }: Earlier, { changes, shared }: Plan): string[] {
   const [deleted, emptied] = [new NamedKeys(), new NamedKeys()];
   for (const { key, value, present } of changes) {
     if (!value) deleted.add(key);
@@ -107,6 +107,11 @@ export function judgeSource({ lack, mixture, trust, isKeysOnly }: Earlier, chang
   if (lack !== null && deleted.count > 0) {
     const todo = "use a complete export of the prefix, or add --keep-new to delete nothing";
     throw usageError(`${lack}. The restore would delete ${deleted}, so nothing was changed; ${todo}`);
+  }
+  if (trust === "configuration" && deleted.count > 0 && shared === 0) {
+    const why = "the file has none of the present keys, so it may be the wrong one, or another command's output";
+    const todo = "check --prefix; to replace all keys, restore with --keep-new first, and then without";
+    throw usageError(`${why}. The restore would delete ${deleted}, so nothing was changed; ${todo}`);
   }
   if (isKeysOnly && emptied.count > 0) {
     const todo = "write the file without --keys-only, or use kv import if the values are meant to be empty";
@@ -118,6 +123,8 @@ export function judgeSource({ lack, mixture, trust, isKeysOnly }: Earlier, chang
     const why = "the file does not say that it has all keys with the prefix, as one from kv export does";
     warnings.push(`${why}; the restore deletes ${deleted} that it lacks, unless you add --keep-new`);
   }
+  if (trust === "configuration" && deleted.count > 0)
+    warnings.push(`the restore deletes ${deleted} that the file lacks, unless you add --keep-new`);
   if (trust !== "proven" && emptied.count > 0) warnings.push(emptyingWarning("restore", `${emptied.first}`));
   return warnings;
 }

@@ -1,0 +1,61 @@
+// Tier: slow-unit
+/** `kv restore --format`. */
+import { writeFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { newCluster } from "../commands/fake-cluster.ts";
+
+const BEFORE = "app/a\t1\napp/b\t2\napp/c\t3\nother\t4\n";
+
+async function deployed(): Promise<ReturnType<typeof newCluster>> {
+  const cluster = newCluster();
+  await cluster.kv("import - --format yaml", "app: {a: 1, b: 2, c: 3}\nother: 4");
+  return cluster;
+}
+
+test("a restore makes the prefix equal to the file, after a preview of the same changes", async () => {
+  const { kv, folder, listed } = await deployed();
+  writeFileSync(folder.in("app.yaml"), "a: 1\nb: 5\nd:\n  e: [6]\n");
+  const restore = `restore ${folder.in("app.yaml")} --format yaml --prefix app/`;
+  const changes = "change\tapp/b\ndelete\tapp/c\ncreate\tapp/d/e\n";
+  expect((await kv(`${restore} --dry-run`)).out).toContain(`${changes}dry run`);
+  expect(await kv(restore)).toMatchObject({ code: 2, err: expect.stringContaining("--yes") });
+  expect(await listed()).toBe(BEFORE);
+  expect((await kv(`${restore} --yes`)).out).toContain(`${changes}restored`);
+  expect(await listed()).toBe("app/a\t1\napp/b\t5\napp/d/e\t[6]\nother\t4\n");
+});
+
+test.for([
+  ["yaml", "", "no settings"],
+  ["yaml", "# a: 1\n---\n", "no settings"],
+  ["env", "\n", "no settings"],
+  ["json", "{}", "no settings"],
+  ["json", "", "it is empty"],
+  ["json", '{"a":"1",', "the text ends"],
+  ["env", `a=1\n${"b".repeat(4_095)}=2\n`, "maximum is 4096"],
+  ["yaml", "404: Not Found\n", "none of the present keys"],
+  ["json", '{"key":"app/a","value":"1"}\n', "none of the present keys"],
+  ["json", '{"key":"app/a","value":"1"}\n{"key":"app/b","value":"2"}\n', "without --format"],
+] as const)("the %s input of case %# is refused by the preview and by --yes", async ([format, input, why]) => {
+  const { kv, listed } = await deployed();
+  for (const flag of ["--dry-run", "--yes"]) {
+    const refused = { code: 2, out: "", err: expect.stringContaining(why) };
+    expect(await kv(`restore - --format ${format} --prefix app/ ${flag}`, input)).toMatchObject(refused);
+  }
+  expect(await listed()).toBe(BEFORE);
+});
+
+test("all keys are replaced by a restore with --keep-new, and one without", async () => {
+  const { kv, listed } = await deployed();
+  for (const flags of ["--keep-new --yes", "--yes"]) await kv(`restore - --format env --prefix app/ ${flags}`, "z=1\n");
+  expect(await listed()).toBe("app/z\t1\nother\t4\n");
+});
+
+test("a restore warns of a last line that may be cut short, and of what it deletes", async () => {
+  const { err } = await (await deployed()).kv("restore - --format env --prefix app/ --dry-run", "a=1\nb=");
+  expect(err).toMatch(/may be cut short\n.*deletes 1 key \(app\/c\).*\n.*empty ones, beginning with app\/b/);
+});
+
+test("a restore from a configuration without --format names that option", async () => {
+  const { err } = await newCluster().kv("restore - --prefix app/ --yes", "a: 1\n");
+  expect(err).toContain("use --format yaml");
+});
