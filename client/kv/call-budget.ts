@@ -4,6 +4,9 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import type { Clock } from "../base/ports.ts";
 
+/** With less time than this many of its fastest writes, a call would probably end during the next. */
+const WRITE_MARGIN = 1.5;
+
 export class CallBudget {
   /** The attempts that wrote nothing because of other clients, and the pauses after them. */
   conflicts = 0;
@@ -17,6 +20,8 @@ export class CallBudget {
   /** The time during which at least one request was pending, and the start of the latest such period. */
   #waitedMs = 0;
   #waitingSince = 0;
+  #writes = 0;
+  #fastestWriteMs = Number.POSITIVE_INFINITY;
 
   /** `contended` names the keys in the error. */
   constructor(clock: Clock, { timeoutMs, signal }: CallOptions, contended: string) {
@@ -29,6 +34,14 @@ export class CallBudget {
 
   get leftMs(): number {
     return Math.max(0, this.#begunAt + (this.#timeoutMs ?? Number.POSITIVE_INFINITY) - this.clock.monotonicMs());
+  }
+
+  /**
+   * False if a write would have too little time, and so could only end with an unknown outcome. One lost write says
+   * nothing about the next, because it may have stalled.
+   */
+  get allowsWrite(): boolean {
+    return this.leftMs > (this.#writes < 2 ? 0 : WRITE_MARGIN * this.#fastestWriteMs);
   }
 
   /** The options for a request. Without a `timeoutMs`, the connection's timeout applies to each. */
@@ -55,6 +68,14 @@ export class CallBudget {
     }
   }
 
+  async waitForWrite<R>(request: Promise<R>): Promise<R> {
+    const askedAt = this.clock.monotonicMs();
+    const result = await this.waitFor(request);
+    this.#writes++;
+    this.#fastestWriteMs = Math.min(this.#fastestWriteMs, this.clock.monotonicMs() - askedAt);
+    return result;
+  }
+
   /** The error of a call whose time is up, and which has written nothing. */
   timedOut(detail: QuorateError["detail"]): QuorateError {
     const nowMs = this.clock.monotonicMs();
@@ -69,7 +90,7 @@ export class CallBudget {
       .map(({ ms, what }) => `${Math.round(ms)} ms ${what}`);
     const attempts = this.conflicts === 1 ? "1 attempt" : `${this.conflicts} attempts`;
     const clauses = [
-      `timeoutMs of ${this.#timeoutMs} expired${shares.length > 0 ? ` after ${shares.join(", ")}` : ""}`,
+      `timeoutMs of ${this.#timeoutMs} ran out${shares.length > 0 ? ` after ${shares.join(", ")}` : ""}`,
       ...(this.conflicts > 0 ? [`other clients changed ${this.#contended} during ${attempts}`] : []),
       "nothing was written",
     ];

@@ -10,9 +10,7 @@ import type { CallBudget } from "./call-budget.ts";
 
 const FIRST_SLOT_MS_MAX = 250;
 const PAUSE_SLOTS_MAX = 64;
-export const PAUSE_MS_MAX = 10_000;
-/** With less time than this, an attempt would probably end during its write, whose outcome is then unknown. */
-const LAST_ATTEMPT_SLOTS = 1.5;
+export const PAUSE_MS_MAX = 20_000;
 
 /**
  * Repeats `attempt` while it returns null, which means that it lost a conflict and wrote nothing.
@@ -33,13 +31,11 @@ export async function retryOnConflict<R extends object>(
     const slotMs = Math.min(attemptMs, slotMsMax);
     // A coarse clock can measure 0, which would never double.
     slotMsMax = 2 * Math.max(1, slotMs);
-    const { leftMs } = budget;
-    const isHopeless = leftMs <= LAST_ATTEMPT_SLOTS * slotMs;
-    const spareMs = Math.max(0, leftMs - 2 * attemptMs) / 2;
+    const spareMs = Math.max(0, budget.leftMs - 2 * attemptMs) / 2;
     const windowMs = Math.min(slotMs * Math.min(PAUSE_SLOTS_MAX, 2 ** budget.conflicts), PAUSE_MS_MAX, spareMs);
     // Jitter keeps conflicting clients from retrying together.
-    await sleep(budget, closing, isHopeless ? Math.min(leftMs, PAUSE_MS_MAX) : clock.random() * windowMs);
-    if (isHopeless || budget.leftMs === 0) throw budget.timedOut({ outcome: "not-executed" });
+    await sleep(budget, closing, clock.random() * windowMs);
+    if (!budget.allowsWrite) throw budget.timedOut({ outcome: "not-executed" });
   }
 }
 

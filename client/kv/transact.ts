@@ -100,8 +100,10 @@ async function commit<T>(
   // Reads alone take effect at their revision, so writers cannot starve them.
   if (drafts.length === 0 && required.length === 0) return true;
   const options = { deadlineMs, ...budget.rest };
-  // A commit that is sent without any time left could only end with an unknown outcome.
-  if (options.timeoutMs === 0) throw budget.timedOut({ outcome: "not-sent" });
+  const requireTime = (): void => {
+    if (!budget.allowsWrite) throw budget.timedOut({ outcome: "not-sent" });
+  };
+  requireTime();
   const unchanged = reads.unchanged.map((each) => comparisonOf(scope, each));
   const ofPuts = reads.withoutImplied(writes.conditions);
   const conditions = [...unchanged, ...required, ...ofPuts.map((each) => comparisonOf(scope, each))];
@@ -113,6 +115,8 @@ async function commit<T>(
   const checks = ofPuts.length > 0 ? [required, unchanged] : required.length > 0 ? [required] : [];
   const failure = checks.map((each) => encodeStoreCommand({ type: "txn", conditions: each, success: [], failure: [] }));
   const command: Draft = (leaseFor) => {
+    // Getting the leases for TTLs may have used up the time.
+    requireTime();
     const success = drafts.map((draft) => encodeStoreCommand(draft(leaseFor)));
     return { type: "txn", conditions, success, failure };
   };
@@ -130,7 +134,7 @@ async function commit<T>(
     return false;
   };
   try {
-    return await budget.waitFor(
+    return await budget.waitForWrite(
       drafts.length > 0
         ? expiring.write(options, { ttls, command }, decode)
         : commands.read({ consistency: "linearizable", ...options }, () => command(noLease), decode),

@@ -51,7 +51,7 @@ export async function update<T>(
     const entry = await budget.waitFor(kv.get(key, call));
     const value = await change(entry === null ? null : entry.value);
     const expect = entry?.modRevision ?? "absent";
-    const { swapped, revision } = await budget.waitFor(kv.cas(key, { expect, value, ...call, ...expiry }));
+    const { swapped, revision } = await budget.waitForWrite(kv.cas(key, { expect, value, ...call, ...expiry }));
     return swapped ? withOptionalJson({ value, revision }) : null;
   });
 }

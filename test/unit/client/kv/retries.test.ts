@@ -54,16 +54,31 @@ describe.each(Object.entries({ update, transact }))("kv.%s", (_, call) => {
     expect((await awaitResult(clock, kv.get("k")))?.value).toBe("mine");
   });
 
-  test("a TIMEOUT under steady conflicts says where the time went", async () => {
-    const { kv, clock, work } = await contended(Array(100).fill(100));
-    expect(await errorOf(clock, call(kv, work, { timeoutMs: 1_000 }), 1_000)).toMatchObject({
-      code: "TIMEOUT",
-      detail: { outcome: "not-executed" },
-      message: expect.stringMatching(
-        /^timeoutMs of 1000 expired after 600 ms in pauses .+, 400 ms in the function; other clients changed .+ during 4 attempts; nothing/,
-      ),
-    });
+  test("tries again with the little time that a stalled attempt has left", async () => {
+    const { kv, clock, work } = await contended([240], 5);
+    await awaitResult(clock, call(kv, work, { timeoutMs: 300 }), 300);
+    expect((await awaitResult(clock, kv.get("k")))?.value).toBe("mine");
   });
+
+  test.each([1_000, 1_030, 1_060, 1_090])(
+    "steady conflicts end a timeoutMs of %i between two writes",
+    async (timeoutMs) => {
+      const { kv, clock, work } = await contended(Array(100).fill(10));
+      const send = kv.service.invokeOrderedHashed.bind(kv.service);
+      // A write with a timeout is the call's own. It takes 100 ms.
+      vi.spyOn(kv.service, "invokeOrderedHashed").mockImplementation(async (command, options) => {
+        expect(options?.timeoutMs ?? 100).toBeGreaterThanOrEqual(100);
+        if (options?.timeoutMs) await sleep(clock, 100);
+        return send(command, options);
+      });
+      expect(await errorOf(clock, call(kv, work, { timeoutMs }), timeoutMs)).toMatchObject({
+        code: "TIMEOUT",
+        message: expect.stringMatching(
+          / (\d)00 ms waiting for the cluster.*; other clients changed .+ during \1 attempts; nothing was written$/,
+        ),
+      });
+    },
+  );
 
   test.each(["ABORTED", "CLOSED"])("%s ends the pause, and leaves no timer", async (code) => {
     const { kv, clock, work } = await contended([200]);
@@ -83,7 +98,7 @@ describe("while the function runs", () => {
     const { kv, clock, work } = await contended([], 1_000);
     expect(await errorOf(clock, transact(kv, work, { timeoutMs: 100 }), 100)).toMatchObject({
       code: "TIMEOUT",
-      message: "timeoutMs of 100 expired after 100 ms in the function; nothing was written",
+      message: "timeoutMs of 100 ran out after 100 ms in the function; nothing was written",
     });
     const stop = new AbortController();
     clock.after(100, () => stop.abort("enough"));
@@ -100,7 +115,7 @@ describe("while the function runs", () => {
 
   test.each([
     [0, /^timed out: no quorum answered/],
-    [900, /^timeoutMs of 1000 expired after 900 ms in the function, 100 ms waiting for the cluster;/],
+    [900, /^timeoutMs of 1000 ran out after 900 ms in the function, 100 ms waiting for the cluster;/],
   ])("a read that times out after %i ms of work blames what took the time", async (workMs, message) => {
     const { kv, clock, cluster } = await contended([]);
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
@@ -109,6 +124,20 @@ describe("while the function runs", () => {
       code: "TIMEOUT",
       message: expect.stringMatching(message),
     });
+  });
+
+  test("no commit is sent if the lease for a TTL comes too late", async () => {
+    const { kv, clock } = await contended([]);
+    const send = kv.service.invokeUnorderedHashed.bind(kv.service);
+    // The event loop is blocked while the answer arrives.
+    vi.spyOn(kv.service, "invokeUnorderedHashed").mockImplementationOnce((...given) =>
+      send(...given).finally(() => {
+        clock.now += 400;
+      }),
+    );
+    const call = kv.transact((tx) => tx.put(kv, "k", "1", { ttl: 60 }), { timeoutMs: 300 });
+    expect(await errorOf(clock, call)).toMatchObject({ code: "TIMEOUT", detail: { outcome: "not-sent" } });
+    expect(await awaitResult(clock, kv.get("k"))).toBeNull();
   });
 
   test("a commit that was sent keeps its unknown outcome", async () => {
