@@ -97,7 +97,7 @@ export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions
       notes.push(`warning: --prefix does not end in a separator such as /, so the first key is ${printable(key)}`);
     settings.set(name, value);
   }
-  if (settings.has("header/revision") && settings.get("kvs")?.startsWith('[{"key":'))
+  if (settings.has("header/revision") && settings.has("kvs") && /"kvs"\s*:\s*\[\s*\{\s*"key"/.test(text))
     throw new LineError("the file is the output of etcdctl; use it without --format");
   return { settings, notes, endsInNewline: text.endsWith("\n") };
 }

@@ -136,7 +136,7 @@ class Drafter {
       if (names.has(name)) throw errorAt(this.#text, offset, `${quoted(name.slice(0, 100))} appears twice; remove one`);
       names.add(name);
       const value = node ? this.draftOf(node) : NULL;
-      const isMerge = (type === "PLAIN" && name === "<<") || tag === `${STANDARD}merge`;
+      const isMerge = name === "<<" && (type === "PLAIN" || tag === `${STANDARD}merge`);
       return isMerge || anchor ? { name, value, key: { anchor, isMerge, offset } } : { name, value };
     });
     return { entries: appended(earlier?.entries, entries), names };
