@@ -128,9 +128,14 @@ export function latin1(bytes: Uint8Array): string {
   return latin1Slice(bytes, 0, bytes.length);
 }
 
+/** Saves `latin1Part` a buffer for each name that a start loads. */
+const shortText = allocate(128);
+
 /** Copies a long-lived substring: the result of `slice` would keep the whole string alive. */
 export function latin1Part(text: string, start: number, end = text.length): string {
-  return latin1Slice(bytesOf(text), start, end);
+  if (text.length > shortText.length) return latin1Slice(bytesOf(text), start, end);
+  writeLatin1(shortText, 0, text);
+  return latin1Slice(shortText, start, end);
 }
 
 /** Converts a latin1 string to its bytes. The caller must not pass characters above 255. */

@@ -229,9 +229,14 @@ export function executedBytes(executed: Executed): Uint8Array {
   return writer.raw(result ?? EMPTY).view();
 }
 
+/** False for the key of a session. */
+export function namesClient(key: string): boolean {
+  return key.length === 1 + CLIENT_CHARACTERS;
+}
+
 /** `session` is null for the key of a client. @throws Malformed */
 export function parseClientKey(key: string): { client: Digest; session: number | null } {
-  const ofClient = key.length === 1 + CLIENT_CHARACTERS;
+  const ofClient = namesClient(key);
   if (!ofClient && key.length !== 1 + CLIENT_CHARACTERS + NUMBER_CHARACTERS) throw new Malformed("STORED_KEY");
   const client = latin1Part(key, 1, 1 + CLIENT_CHARACTERS) as Digest;
   return { client, session: ofClient ? null : numberAt(key, 1 + CLIENT_CHARACTERS) };

@@ -18,6 +18,7 @@ import {
   type Executed,
   executedBytes,
   executedKey,
+  namesClient,
   newClient,
   newSession,
   parseClientKey,
@@ -337,9 +338,8 @@ export class ClientStore {
       const session = this.session(client, number);
       return !session || sequence < session.base;
     }
-    if (!key.startsWith(CLIENT_SPACE)) return false;
-    const { client, session } = parseClientKey(key);
-    return session !== null && !this.#clients.has(client);
+    if (!key.startsWith(CLIENT_SPACE) || namesClient(key)) return false;
+    return !this.#clients.has(parseClientKey(key).client);
   }
 
   #loadClient(key: string, value: Uint8Array): void {

@@ -72,7 +72,7 @@ const EFFORT = {
   copiedByte: 1 / 128,
   keyByte: 1 / 64,
   /** Further effort for a byte of a deleted key beyond `SHORT_KEY_BYTES`, which each search of an index compares. */
-  longKeyByte: 1 / 40,
+  longKeyByte: 1 / 16,
   /** Any command beyond `FREE_COMMANDS`. */
   command: 32,
 } as const;

@@ -157,10 +157,10 @@ test("the largest commands of their kinds fit into the effort of a request", () 
   expect(runsOf(cluster, copies(REQUEST_COMMANDS_MAX, rangeAt("a", "b")))).toEqual([`pageAt ${REQUEST_COMMANDS_MAX}`]);
 });
 
-test("a request deletes only about 3,000 keys of 4 KiB", () => {
+test("a request deletes only about 1,600 keys of 4 KiB", () => {
   const deletions = copies(8, deleteRange("k/", "k0"));
   const longKeys = (level: number) => filled(level, 4_096, (at) => `k/${at}`.padEnd(4_096, "x"));
-  expect(runsOf(longKeys(LEVEL_11), deletions)).toEqual(["deletedRange 5", "BUSY 3"]);
+  expect(runsOf(longKeys(LEVEL_11), deletions)).toEqual(["deletedRange 3", "BUSY 5"]);
   expect(runsOf(longKeys(LEVEL_10), deletions)).toEqual(["deletedRange 8"]);
 });
 
