@@ -305,7 +305,6 @@ export class Core {
       case "progress":
         if (!memberOf(this.#context.view, input.from)) return;
         this.#context.allowance.heard(input.from, this.#context.nowUs);
-        this.#preVote.heard(input.from);
         this.#context.arrivals.progressed(input.from, input.progress);
         this.#context.tell((part) => part.onProgress?.(input.from, input.progress));
         return;
@@ -410,7 +409,6 @@ export class Core {
       case "SIGNED_ACCEPT":
         return this.#ordering.receive(from, message);
       case "STATUS":
-        this.#preVote.heard(from);
         this.#ordering.onStatus(from, message);
         this.#catchUp.onStatus(from, message);
         this.#synchronization.onStatuses(this.#catchUp.statuses);

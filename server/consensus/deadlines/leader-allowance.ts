@@ -154,9 +154,12 @@ export class LeaderAllowance {
 
   /** A longer T helps a slow leader but not a dead one, so a silent member gets the initial value. */
   timeoutOfUs(member: ReplicaId, nowUs: number): number {
-    // A member that was never heard cannot have been silent for longer than this replica has listened.
-    const heardUs = this.#heardUs.get(member) ?? this.#listeningSinceUs ?? nowUs;
-    return member !== this.#settings.self && nowUs - heardUs >= this.#silentUs ? this.#baseUs : this.timeoutUs;
+    return this.silenceUs(member, nowUs) >= this.#silentUs ? this.#baseUs : this.timeoutUs;
+  }
+
+  /** A member that was never heard cannot have been silent for longer than this replica has listened. */
+  silenceUs(member: ReplicaId, nowUs: number): number {
+    return member === this.#settings.self ? 0 : nowUs - (this.#heardUs.get(member) ?? this.#listeningSinceUs ?? nowUs);
   }
 
   get distanceUs(): number {

@@ -31,18 +31,12 @@ export class PreVote implements Listener {
   readonly #parts: PreVoteParts;
   /** When each other member's last SUSPECT of this regency arrived. */
   readonly #suspectedUs = new Map<ReplicaId, number>();
-  readonly #heardUs = new Map<ReplicaId, number>();
   #own: { readonly reason: Reason; readonly atUs: number } | null = null;
   #sentUs = Number.NEGATIVE_INFINITY;
-  #startedUs: number | null = null;
 
   constructor(context: CoreContext, parts: PreVoteParts) {
     this.#context = context;
     this.#parts = parts;
-  }
-
-  heard(from: ReplicaId): void {
-    this.#heardUs.set(from, this.#context.nowUs);
   }
 
   /** Call again for as long as the reason holds. A leader that suspects itself resigns. */
@@ -65,7 +59,6 @@ export class PreVote implements Listener {
   }
 
   onTimers(): void {
-    this.#startedUs ??= this.#context.nowUs;
     if (this.#own || this.#suspectedUs.size > 0) this.#count();
   }
 
@@ -100,9 +93,9 @@ export class PreVote implements Listener {
 
   /** True if the leader has sent nothing for as long as it may take for a request. */
   get #leaderIsSilent(): boolean {
-    const { nowUs, requestTimeoutUs } = this.#context;
-    const heardUs = this.#heardUs.get(this.#parts.ordering.acting) ?? this.#startedUs ?? nowUs;
-    return nowUs - heardUs >= Math.max(TIMES_T.leaderSilent * requestTimeoutUs, this.#lifeUs);
+    const { nowUs, requestTimeoutUs, allowance } = this.#context;
+    const silenceUs = allowance.silenceUs(this.#parts.ordering.acting, nowUs);
+    return silenceUs >= Math.max(TIMES_T.leaderSilent * requestTimeoutUs, this.#lifeUs);
   }
 
   /** A connected follower of an earlier release cannot send SUSPECT, so it counts as agreeing. */

@@ -2,7 +2,9 @@
 import { describe, expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
+import { LeaderAllowance } from "../../../../server/consensus/deadlines/leader-allowance.ts";
 import { PreVote } from "../../../../server/consensus/leader-change/pre-vote.ts";
+import { Arrivals } from "../../../../server/consensus/state/arrivals.ts";
 import type { CoreContext } from "../../../../server/consensus/state/context.ts";
 import type { Effect } from "../../../../server/consensus/state/contract.ts";
 import { CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
@@ -13,13 +15,17 @@ function member(options: { n: number; mode?: Mode; self?: number; released?: rea
   const { n, mode = "cft", self = 1, released = [] } = options;
   const sent: Message[] = [];
   const effects: Effect[] = [];
+  const times = { requestTimeoutMs: 1_000, statusIntervalMs: 250 };
+  const allowance = new LeaderAllowance({ ...times, self, link: new Arrivals({ nowUs: 0 }, 1) });
+  allowance.tick(0, { roundTripUs: 0, wantsChange: false });
   const context = {
+    allowance,
     view: coreView(n, undefined, mode),
     self,
     nowUs: 0,
     observes: false,
     requestTimeoutUs: 1_000_000,
-    options: { requestTimeoutMs: 1_000, statusIntervalMs: 250 },
+    options: times,
     links: () => ({ knows: (peer: number, type: string) => type !== "SUSPECT" || !released.includes(peer) }),
     broadcast: (message: Message) => sent.push(message),
     emit: (effect: Effect) => effects.push(effect),
@@ -40,7 +46,7 @@ function member(options: { n: number; mode?: Mode; self?: number; released?: rea
     effects,
     stopped: () => synchronization.wanted > regency.number,
     hear: (from: number, number = 0) => preVote.onSuspect(from, { type: "SUSPECT", view: 0, regency: number }),
-    pass(ms: number, each: () => void = () => preVote.heard(0)) {
+    pass(ms: number, each: () => void = () => allowance.heard(0, context.nowUs)) {
       for (let passed = 0; passed < ms; passed += 50) {
         context.nowUs += 50_000;
         each();
