@@ -1,5 +1,6 @@
 /** Sorted maps with latin1 keys in byte order, based on the sorted-btree package. */
 import sortedBtree, * as exported from "sorted-btree";
+import { compareLatin1 } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 
 export type Tree<V> = sortedBtree.default<string, V>;
@@ -12,12 +13,8 @@ const BTree = (
   typeof imported === "function" ? imported : (imported as { readonly default: unknown }).default
 ) as TreeClass;
 
-function byteOrder(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
-}
-
 export function newTree<V>(): Tree<V> {
-  return new BTree<string, V>(undefined, byteOrder);
+  return new BTree<string, V>(undefined, compareLatin1);
 }
 
 /** The package exports its node classes without types. */
@@ -63,7 +60,7 @@ const DELETE = { delete: true };
 const END = { break: 0 };
 
 export function sortedKeys(keys: readonly string[]): string[] {
-  return [...keys].sort(byteOrder);
+  return [...keys].sort(compareLatin1);
 }
 
 /** Deletes sorted keys, which must all exist. Runs of adjacent keys are deleted in bulk. */
