@@ -4,7 +4,8 @@
  *
  * - `isLate`, for the deadlines. While anything waits, the acting leader owes its SYNC within T, and then each decision
  *   within 2 T, plus the time that distance, disks and the batch's transfer explain. A wait counts from the start of
- *   the leader's regency or turn at the earliest (suspicion.ts).
+ *   the leader's regency or turn at the earliest (suspicion.ts). T doubles with each regency that ends without a
+ *   decision. The allowance is computed anew at each check, so it can shrink during a wait.
  * - `forBackstopUs`, for the one deadline that no decision renews (backstop.ts).
  *
  * Invariants
@@ -41,8 +42,8 @@ const KEPT_TIMES = 4;
 const PROBED_US_MIN = 1_000_000;
 const PROBE_IDLE_US = 8_000_000;
 /**
- * A sync may take this many times as long as a probe, which writes no data. With a small factor, members whose disks
- * stay slow would forget that while they wait for slower ones, and replace every leader.
+ * A sync may take this many times as long as a probe, which is a sync without data. With a small factor, members whose
+ * disks stay slow would forget that while they wait for slower ones, and replace every leader.
  */
 const PROBE_TIMES = 12;
 
@@ -78,7 +79,7 @@ export interface Wait {
   readonly lagsBehindQuorum: boolean;
   /** The result of `transfer`. */
   readonly transfer: Period | null;
-  /** Until then the leader may be fetching the request, or this replica may not know that it is ordered. */
+  /** Until then the leader may be fetching a request of over 4 KiB, or this replica may not know that it is ordered. */
   readonly excusedUntilUs: number;
 }
 
@@ -166,7 +167,10 @@ export class LeaderAllowance {
     return ROUND_TRIPS * this.#roundTripUs;
   }
 
-  /** A slow leader change stands for the disks of a quorum. Their speed does not excuse a leader that is slower. */
+  /**
+   * The time for this replica's disk or, if that is more, for those of a quorum, which a slow leader change has shown.
+   * A synchronizer that lags is slower than that quorum, so it gets only the first.
+   */
   diskUs(nowUs: number, { lagsBehindQuorum } = { lagsBehindQuorum: false }): number {
     const quorumUs = lagsBehindQuorum ? 0 : (this.#slowChange?.tookUs ?? 0);
     return SYNCS * Math.max(this.syncUs(nowUs, SLOWNESS_US_MAX), quorumUs);
@@ -226,6 +230,7 @@ export class LeaderAllowance {
     this.#roundTripUs = roundTripUs;
     const { tookUs = 0, keptUntilUs = 0 } = this.#slowChange ?? {};
     const stalledSinceUs = Math.max(this.#regencySinceUs, this.#decidedUs);
+    // A slow change ends after 4 times its length without a decision, and after 16 times in any case.
     if (nowUs >= Math.min(keptUntilUs, stalledSinceUs + KEPT_TIMES * tookUs)) this.#slowChange = null;
     if (wantsChange) return;
     this.#contentUs = nowUs;

@@ -17,13 +17,13 @@ class Situation {
   readonly world = new FaultFreeWorld({});
   /** By member: how many seconds its PROPOSEs and SYNCs are late. */
   readonly lateS = [0, 0, 0, 0];
-  /** A leader that decides nothing resigns, unless its STOPs are dropped. */
-  dropsStops = false;
+  /** The messages that tardy members drop. A leader that decides nothing resigns, unless STOP is among them. */
+  drops: readonly string[] = [];
 
   constructor(tardy: readonly number[] = []) {
     for (const id of tardy) {
       const rewrite = (outgoing: Outgoing): Outgoing[] => {
-        if (this.dropsStops && outgoing.message.type === "STOP") return [];
+        if (this.drops.includes(outgoing.message.type)) return [];
         const delayUs = (this.lateS[id] as number) * SECOND_US;
         if (delayUs === 0 || !["PROPOSE", "SYNC"].includes(outgoing.message.type)) return [outgoing];
         return Number.isFinite(delayUs) ? [{ ...outgoing, delayUs }] : [];
@@ -167,10 +167,87 @@ describe("a leader that has failed is suspected", () => {
     const seconds = await situation.play(async (kv) => {
       await situation.changeSlowly(slow);
       await end(situation, kv);
-      situation.dropsStops = true;
+      situation.drops = ["STOP"];
       situation.lateS[1] = Number.POSITIVE_INFINITY;
       return situation.patienceS(kv);
     });
     expect(seconds).toBeLessThan(12);
+  });
+});
+
+describe("a follower's deadline", () => {
+  /** From the request's arrival at `OBSERVER`. */
+  async function afterArrivalS(situation: Situation, kv: Kv<string>): Promise<number> {
+    situation.drops = ["STOP"];
+    void kv.put("k", "v").catch(() => undefined);
+    const core = situation.machine(OBSERVER).replica?.core ?? expect.unreachable();
+    while (core.queue.pending === 0) await situation.sleep(0.01);
+    return situation.patienceS(kv);
+  }
+
+  it.each<[string, number, tardy: number[], (situation: Situation, kv: Kv<string>) => Promise<number>]>([
+    [
+      "2 T and three syncs of 3 s",
+      11,
+      [0],
+      async (situation, kv) => {
+        situation.setDisks(ALL, 3);
+        await kv.put("k", "v");
+        situation.lateS[0] = Number.POSITIVE_INFINITY;
+        return afterArrivalS(situation, kv);
+      },
+    ],
+    [
+      "2 T and six round trips of 400 ms, also for a dead leader",
+      4.4,
+      [],
+      async (situation, kv) => {
+        situation.world.network.distanceUs = (from, to) => (from < 4 && to < 4 ? 0.2 * SECOND_US : 1_000);
+        await situation.sleep(70);
+        situation.cutPower(0);
+        return afterArrivalS(situation, kv);
+      },
+    ],
+    [
+      "8 T for the SYNC after four changes",
+      8,
+      ALL,
+      async (situation, kv) => {
+        situation.lateS.fill(Number.POSITIVE_INFINITY);
+        void kv.put("k", "v").catch(() => undefined);
+        while (situation.regency < 4) await situation.sleep(0.01);
+        return situation.patienceS(kv);
+      },
+    ],
+    [
+      "the rest of the 16 s for which a change of 4 s counts",
+      11,
+      [1],
+      async (situation, kv) => {
+        situation.setDisks([1, 3], 4);
+        situation.machine(0).crash({ keep: "all", linger: true });
+        await situation.sleep(2);
+        situation.setDisks([1, 3], 0);
+        while (situation.regency < 1) await situation.sleep(0.01);
+        await situation.sleep(5);
+        situation.lateS[1] = Number.POSITIVE_INFINITY;
+        situation.drops = ["STOP"];
+        return situation.patienceS(kv);
+      },
+    ],
+    [
+      "2 T and the 3 s in which a link of the minimum rate carries the proposal",
+      5,
+      [0, 1, 3],
+      async (situation, kv) => {
+        situation.drops = ["WRITE", "STOP"];
+        void kv.put("k", "v".repeat(500_000)).catch(() => undefined);
+        return situation.patienceS(kv);
+      },
+    ],
+  ])("is %s", async (_, seconds, tardy, measure) => {
+    const situation = new Situation(tardy);
+    const measured = await situation.play((kv) => measure(situation, kv));
+    expect(Math.abs(measured - seconds)).toBeLessThan(0.3);
   });
 });
