@@ -25,7 +25,8 @@ import { loadExecutor } from "../replica/load.ts";
 import { replay } from "../replica/recover.ts";
 import { settle, settledFrom } from "../replica/settled.ts";
 import { kvService } from "../service/kv-service.ts";
-import { needsFounding } from "../snapshot/founding.ts";
+import { readCharter } from "../snapshot/charter-state.ts";
+import { foundOrigin, needsFounding } from "../snapshot/founding.ts";
 import { provenBatches, provenPrefix } from "../snapshot/history-proof.ts";
 
 export interface NewestState {
@@ -43,13 +44,15 @@ export interface NewestState {
 
 export class Survivor {
   readonly #config: ServerConfig;
-  readonly #storage: Storage;
+  #storage: Storage;
+  readonly #folder: string;
   /** The views that the replica had stored, or the known ones if they reach further. */
   readonly chain: ViewChain;
 
-  private constructor(config: ServerConfig, storage: Storage, chain: ViewChain) {
+  private constructor(config: ServerConfig, copy: { folder: string; storage: Storage }, chain: ViewChain) {
     this.#config = config;
-    this.#storage = storage;
+    this.#storage = copy.storage;
+    this.#folder = copy.folder;
     this.chain = chain;
   }
 
@@ -58,15 +61,14 @@ export class Survivor {
    * @throws QuorateError STORAGE_UNFOUNDED; like `copyStores` and `OpenStorage`
    */
   static async open(config: ServerConfig, { folder, known }: { folder: string; known: ViewChain }): Promise<Survivor> {
-    const { dataDir, cluster, replica } = config;
+    const { dataDir, cluster } = config;
     if (!(await copyStores({ from: dataDir, to: folder }))) {
       throw new QuorateError("STORAGE_UNFOUNDED", `${dataDir} contains no data; check dataDir in ${config.file}`);
     }
-    const founding = { cluster: cluster.id, replica, genesis: cluster.genesis };
-    const storage = await openStorage({ directory: folder, founding });
+    const storage = await openCopy(config, folder);
     const views = new Views({ crypto, genesis: cluster.view, nowUs: () => 0, misbehaved: () => {} });
     await views.load(storage);
-    return new Survivor(config, storage, views.chain.newest.id >= known.newest.id ? views.chain : known);
+    return new Survivor(config, { folder, storage }, views.chain.newest.id >= known.newest.id ? views.chain : known);
   }
 
   get losses(): readonly Repair[] {
@@ -110,6 +112,7 @@ export class Survivor {
    * @throws QuorateError STORAGE_DAMAGED, STORAGE_FULL, LEVEL_UNKNOWN
    */
   async newestState(): Promise<NewestState | null> {
+    if (!(await this.#found())) return null;
     const found = await this.#stateBefore(null);
     // The executor that threw has executed a part of that batch, so the log is executed again without it.
     const state = found && "error" in found ? await this.#stateBefore(found.instance) : found;
@@ -117,11 +120,24 @@ export class Survivor {
     return state;
   }
 
+  /** Rebuilds a lost state's beginning from the snapshot or charter, as a start would. False if that is impossible. */
+  async #found(): Promise<boolean> {
+    const { cluster, dataDir: directory } = this.#config;
+    const storage = this.#storage;
+    if (!needsFounding(cluster, storage.state)) return true;
+    if (this.log.after > 0 || this.log.last === 0) return false;
+    const logger = { info: () => undefined, warn: () => undefined };
+    const origin = { directory, scratchParent: this.#folder, charter: readCharter(crypto, this.#config) };
+    if ((await foundOrigin({ cluster, crypto, storage, logger, ...origin })) === "gone") return false;
+    // Installing a state closes the stores.
+    this.#storage = await openCopy(this.#config, this.#folder);
+    return true;
+  }
+
   async #stateBefore(throwing: number | null): Promise<NewestState | { instance: number; error: unknown } | null> {
     const storage = this.#storage;
     const { cluster } = this.#config;
     const { state } = storage;
-    if (needsFounding(cluster, state)) return null;
     const { decided, last: executable } = await this.#executable();
     const last = throwing === null ? executable : throwing - 1;
     const options = { crypto, cluster, storage, service: kvService };
@@ -163,6 +179,10 @@ export class Survivor {
   close(): Promise<void> {
     return this.#storage.close();
   }
+}
+
+function openCopy({ cluster, replica }: ServerConfig, directory: string): Promise<Storage> {
+  return openStorage({ directory, founding: { cluster: cluster.id, replica, genesis: cluster.genesis } });
 }
 
 function isValid(chain: ViewChain, certificate: Certificate): boolean {

@@ -37,6 +37,8 @@ export function needsFounding(cluster: Cluster, state: Pick<StateStore, "applied
 
 export interface OriginOptions {
   readonly directory: string;
+  /** Where the snapshot is verified; `directory` by default. */
+  readonly scratchParent?: string | undefined;
   readonly cluster: Cluster;
   readonly charter?: ReadCharter;
   readonly crypto: Crypto;
@@ -50,7 +52,7 @@ export interface OriginOptions {
  * @throws QuorateError SNAPSHOT_INVALID, CONFIG_INVALID (the charter), LEVEL_UNKNOWN
  */
 export async function foundOrigin(options: OriginOptions): Promise<"ready" | "installed" | "gone"> {
-  const { directory, cluster, charter = null, crypto, storage, logger } = options;
+  const { directory, scratchParent, cluster, charter = null, crypto, storage, logger } = options;
   if (!needsFounding(cluster, storage.state)) return "ready";
   if (charter instanceof QuorateError) {
     if (!hasRun(storage) || isAlone(cluster, storage)) throw charter;
@@ -71,7 +73,7 @@ export async function foundOrigin(options: OriginOptions): Promise<"ready" | "in
   await storage.unstage();
   const staged = await storage.stage();
   try {
-    await foundFromSnapshot({ directory, cluster, charter, crypto, staged });
+    await foundFromSnapshot({ directory, scratchParent, cluster, charter, crypto, staged });
   } catch (error) {
     if (!isInvalid(error) || isAlone(cluster, storage)) throw error;
     if (!hasRun(storage)) throw withTodo(error);
@@ -120,14 +122,15 @@ function hasRun({ journal, repairs }: Storage): boolean {
  */
 export async function foundFromSnapshot(options: {
   readonly directory: string;
+  readonly scratchParent?: string | undefined;
   readonly cluster: Cluster;
   readonly charter?: Charter | null;
   readonly crypto: Crypto;
   readonly staged: StagedState;
 }): Promise<void> {
-  const { directory, cluster, charter = null, crypto, staged } = options;
+  const { directory, scratchParent = directory, cluster, charter = null, crypto, staged } = options;
   const file = join(directory, SNAPSHOT_FILE);
-  await withOrigin({ cluster, charter, crypto, file, scratchParent: directory }, (origin) =>
+  await withOrigin({ cluster, charter, crypto, file, scratchParent }, (origin) =>
     stageOrigin({ cluster, charter, crypto, origin, staged }),
   );
 }

@@ -4,16 +4,17 @@
  * new cluster.
  */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { KEY_BYTES_MAX, RAISED_REVISION_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import type { SnapshotContents } from "./contents.ts";
 import { snapshotInvalid } from "./file.ts";
 
 /**
- * The largest counter value accepted. No real cluster reaches it, and it leaves half of all safe integers as headroom.
+ * The largest counter value accepted. No real cluster reaches it, even after the highest `raiseRevision`, and it leaves
+ * a quarter of all safe integers as headroom.
  */
-const COUNTER_MAX = 2 ** 52;
+const COUNTER_MAX = RAISED_REVISION_MAX + 2 ** 51;
 const SHOWN_KEY_BYTES = 32;
 
 /** `revision` is the store's. Reads every value. @throws QuorateError SNAPSHOT_INVALID */

@@ -2,7 +2,7 @@
 /** Disaster recovery from one replica's data, with real processes. */
 
 import { spawnSync } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -49,4 +49,13 @@ test("kv snapshot salvage refuses a running replica, and a killed replica's salv
   const restored = TestCluster.over(folder);
   await restored.startAll();
   expect(linesOf((await restored.kv(["range", "--stamps", "-o", "json", "--timeout", "60s"])).stdout)).toEqual(entries);
+
+  // A lost state is rebuilt from the first snapshot and the log, even after the highest raiseRevision.
+  const writer = await restored.connect();
+  await writer.raiseRevision(2n ** 52n);
+  await writer.put("later", "1");
+  await restored.killAll("SIGKILL");
+  rmSync(join(restored.home(0), "data/state"), { recursive: true });
+  await salvaged(join(restored.home(0), "node.yaml"), file("rebuilt.qsnap"));
+  expect(await dumpedKeys(file("rebuilt.qsnap"))).toHaveLength(entries.length + 1);
 });
