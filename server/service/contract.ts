@@ -120,7 +120,10 @@ export interface Service extends ServiceHooks, StoreExtension {
    * @throws Malformed when the service never stored such an entry
    */
   load(key: string, value: Uint8Array): void;
-  /** Executes one ordered command. It must never throw, even for invalid bytes: a refusal is a result. */
+  /**
+   * Executes one ordered command. It must never throw, even for invalid bytes: a refusal is a result. The caller keeps
+   * the result's bytes, so do not reuse them.
+   */
   execute(command: Uint8Array, context: ExecutionContext): Uint8Array;
   /**
    * Answers a command from the last executed state, or returns null if it is not a query. Must not change the state.

@@ -23,9 +23,12 @@ import type { StoreHistory } from "./store/contract.ts";
 const LENGTH_KEY = "";
 const CHUNK_BYTES = 16 * 1024;
 
-/** A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. */
+/**
+ * A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. Its
+ * `onClientsRevoked` is not called.
+ */
 export interface SnapshottedService extends Omit<Service, "load"> {
-  /** The whole state. After the same batches, every replica must return the same bytes. */
+  /** The whole state. After the same batches, every replica must return the same bytes, and at least one. */
   snapshot(): Uint8Array;
   /**
    * Restores the state from a snapshot. Called at most once, before any other function. @throws Malformed if the bytes
