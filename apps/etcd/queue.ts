@@ -62,13 +62,14 @@ export interface Applicant {
 
 /** Waits until the client with this lease has the lock. @throws EtcdError, QuorateError */
 export async function waitUntilFirst(store: Store, applicant: Applicant, signal: AbortSignal): Promise<Waiter> {
-  const queue = queueOf(applicant.name);
-  const given = applicant.lease;
+  // A spread would lose the omitted fields of a decoded request, which are on its prototype.
+  const { name, value, lease: given } = applicant;
+  const queue = queueOf(name);
   const lease = given.isZero() ? (await grantLease(store, Long.ZERO, LEASE_SECONDS, { signal })).ID : given;
   // After a cancellation in a stall, the client may have adopted the key. It cannot if it does not know the lease.
   const entering = given.isZero() ? undefined : signal;
   let waiter: Entered | null = null;
-  while (!waiter) waiter = await enter(store, { ...applicant, lease }, entering);
+  while (!waiter) waiter = await enter(store, { name, value, lease }, entering);
   entering?.throwIfAborted();
   if (waiter.isFirst) return waiter;
   const isFirst = await awaitTurn(store, { queue, waiter }, signal).catch(async (error: unknown) => {

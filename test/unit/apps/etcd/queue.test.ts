@@ -93,6 +93,16 @@ test("a call that is cancelled during its first write leaves its key, which a li
   expect([await readQueue(), await readQueue()].at(-1)).toEqual(["l/1", "l/2"]);
 });
 
+test.each([{ name: base64("l") }, { value: base64("v") }])(
+  "a Campaign with only %j can be repeated",
+  async (fields) => {
+    const { one } = await startServers();
+    const campaign = () => one.call("v3electionpb.Election/Campaign", { ...fields, lease: 1 });
+    const { leader } = await campaign();
+    expect(await campaign()).toMatchObject({ leader });
+  },
+);
+
 test("a repeated Campaign that is cancelled in a stall does not write its value afterwards", async () => {
   const { cluster, one } = await startServers();
   const named = { name: base64("l"), lease: 1 };
