@@ -74,13 +74,12 @@ export class Offers {
   }
 
   /**
-   * The certificate to keep after a transfer that ends at `place`: the newest up to `place`, or else the lowest above
-   * it. In the latter case the next STOPDATA names a batch that only other members have.
+   * The certificate to keep after a transfer that ends at `place`: the newest up to there. A later one may be for a
+   * batch that only a faulty member has. Every STOPDATA would name it, and no leader change could finish.
    */
   certificateAt(place: number): Certificate | null {
     const offered = [...this.#certificates.values()].sort((a, b) => a.instance - b.instance);
-    const within = offered.findLast(({ instance }) => instance <= place);
-    return within ?? offered[0] ?? this.newest;
+    return offered.findLast(({ instance }) => instance <= place) ?? null;
   }
 
   forgetRootsBelow(instance: number): void {

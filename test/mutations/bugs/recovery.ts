@@ -373,7 +373,7 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "certificate-kept-without-its-batch",
     breaks: "durability",
-    rule: "5, 6: with a state comes a certificate of its own history, where there is one: STOPDATA names no batch that is lost",
+    rule: "5, 6: with a state comes a certificate of its own history, or none: STOPDATA names no batch that is lost",
     foundBy: "test/unit/recovery/state-transfer.test.ts",
     file: "server/recovery/state-transfer.ts",
     find: "this.#offers.certificateAt(place.instance)",

@@ -2,7 +2,7 @@
 /** Collaborative state transfer against honest, lying, slow and missing members (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { CHUNK_BYTES_MIN } from "../../../protocol/base/limits.ts";
-import type { Certificate, Message } from "../../../protocol/ordering/messages.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
 import { Offers } from "../../../server/recovery/offers.ts";
 import type { TransferPort } from "../../../server/recovery/transfer-contract.ts";
 import { variants } from "../../support/soak.ts";
@@ -27,7 +27,7 @@ describe("state transfer", () => {
       run.until(20);
       expect(run.right).toBe(true);
       expect(run.accepted?.place.instance).toBeGreaterThanOrEqual(history.length - 100);
-      expect(run.accepted?.certificate?.instance).toBeGreaterThanOrEqual(run.accepted?.place.instance ?? 0);
+      expect(run.accepted?.certificate?.instance ?? 0).toBeLessThanOrEqual(run.accepted?.place.instance ?? 0);
       expect(run.donors).toHaveLength(1);
       expect(run.blamed).toEqual([]);
     },
@@ -88,25 +88,19 @@ describe("state transfer", () => {
   });
 
   it("treats a vote certificate for an instance as proof only that the previous instance was decided", () => {
-    const { run } = cluster(1, [{ height: 300 }, { height: 300 }, { height: 300 }]);
-    const newest = run.transfer.state.target;
-    expect(newest).toBe(0);
-    run.until(20);
-    const certificate = run.accepted?.certificate;
-    expect(certificate).not.toBeNull();
+    const { run, history } = cluster(1, [{ height: 300 }, { height: 300 }, { height: 300 }]);
+    expect(run.transfer.state.target).toBe(0);
+    const certificate = history.certificate(300);
     const offers = new Offers(viewOfSize(4, 1), () => viewOfSize(4, 1), IDLE_PORT);
-    offers.proven(certificate as Certificate);
-    expect(offers.target).toBe((certificate as Certificate).instance - 1);
+    offers.proven(certificate);
+    expect(offers.target).toBe(299);
   });
 
-  it("prefers to keep a vote certificate for a batch that it has fetched over one for the next, missing batch", () => {
+  it("keeps a vote certificate for a batch that it has fetched, but never one for a later batch", () => {
     const { run } = cluster(1, [{ height: 390, logFirst: 1_000 }]);
     expect(run.until(20).accepted).toMatchObject({ place: { instance: 399 }, certificate: { instance: 390 } });
     const { run: all } = cluster(1, []);
-    const { place, certificate } = all.until(20).accepted ?? {};
-    expect(certificate?.instance, "if no peer offers one, all that answered have the next batch").toBe(
-      (place?.instance ?? 0) + 1,
-    );
+    expect(all.until(20).accepted).toMatchObject({ place: { instance: 399 }, certificate: null });
   });
 
   it("reaches an idle cluster's last instance through matching state hashes, without STATUS heartbeats", () => {
