@@ -70,11 +70,18 @@ export class OwnMessages {
     if (instance === this.#chain.lastDecided.instance) this.#lastAccept = accept;
   }
 
-  decided({ round, instance }: RunningInstance): void {
+  decided(decided: RunningInstance): void {
+    this.#lastVotes = this.#votesIn(decided);
+    this.#lastAccept = decided.round.ownAccept;
+  }
+
+  /**
+   * The PROPOSE and the WRITE. Under rotating leaders, the leader of the next instance must not repeat this PROPOSE.
+   */
+  #votesIn({ round, instance }: RunningInstance): OrderingMessage[] {
     const { view, self } = this.#context;
     const proposed = leaderOf(view, round.regency, instance) === self ? round.proposal?.message : null;
-    this.#lastVotes = [proposed, round.ownWrite].filter((message) => !!message);
-    this.#lastAccept = round.ownAccept;
+    return [proposed, round.ownWrite].filter((message) => !!message);
   }
 
   regencyInstalled(): void {
@@ -114,17 +121,11 @@ export class OwnMessages {
     if (this.#voteRecovery.forgotten) return;
     for (const message of this.#lastVotes) this.#context.send(to, message);
     if (this.#lastAccept) this.#context.send(to, this.#lastAccept);
-    for (const { round } of voted) {
-      const { proposal, ownWrite, ownAccept } = round;
-      if (proposal?.message && this.#leads) this.#context.send(to, proposal.message);
-      if (ownWrite) this.#context.send(to, ownWrite);
-      if (ownAccept) this.#context.send(to, ownAccept);
+    for (const each of voted) {
+      for (const message of this.#votesIn(each)) this.#context.send(to, message);
+      if (each.round.ownAccept) this.#context.send(to, each.round.ownAccept);
     }
     if (this.#early) this.#context.send(to, this.#early.message);
-  }
-
-  get #leads(): boolean {
-    return this.#chain.leader === this.#context.self;
   }
 
   // ---- clean stop and restart
@@ -136,11 +137,7 @@ export class OwnMessages {
   atStop(voted: readonly RunningInstance[]): readonly OrderingMessage[] | null {
     const { running } = this.#chain;
     if (this.#permission.hides(running)) return null;
-    const messages: OrderingMessage[] = [];
-    for (const { round } of voted) {
-      if (round.proposal?.message && this.#leads) messages.push(round.proposal.message);
-      if (round.ownWrite) messages.push(round.ownWrite);
-    }
+    const messages = voted.flatMap((each) => this.#votesIn(each));
     if (this.#early) messages.push(this.#early.message);
     // Restored messages of a later instance are in no round yet, so a second clean stop would forget them.
     messages.push(...this.#restored.filter((message) => message.instance > running.instance));

@@ -1,7 +1,8 @@
 /**
  * No correct replica contradicts itself, whatever crashes and restarts lie between (protocol sections 4 and 5):
  * 1. one WRITE and one ACCEPT per (view, regency, instance);
- * 2. one batch per (view, regency, instance) by PROPOSE or SYNC, and one SYNC per (view, regency);
+ * 2. one batch per (view, regency, instance) by PROPOSE or SYNC, a PROPOSE only from the round's leader, and one SYNC
+ *    per (view, regency);
  * 3. after STOPDATA for a regency no vote and no proposal of a lower one that had not left before;
  * 4. STOPDATA names an accept record at least as new as the newest ACCEPT of a lower regency that ever left;
  * 5. a SYNC has n-f STOPDATAs and the instance of their newest record, and its regency has no PROPOSE up to there and
@@ -19,7 +20,7 @@ import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader } from "../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import { memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
+import { leaderOf, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import type { Booted, RunObserver, Stepped } from "./events.ts";
 import { JournalGuards } from "./journal-guards.ts";
@@ -111,7 +112,7 @@ export class VotesChecker implements RunObserver {
     if (!guards) return;
     const broken =
       guards.recovery.sent(message, said) ??
-      (message.type === "OFFER" ? null : (guards.journal.sent(message, said) ?? this.#judgeInView(message)));
+      (message.type === "OFFER" ? null : (guards.journal.sent(message, said) ?? this.#judgeInView(replica, message)));
     if (!broken) return;
     const instance = "instance" in message ? `, instance ${message.instance}` : "";
     throw violation(
@@ -149,7 +150,7 @@ export class VotesChecker implements RunObserver {
     }
   }
 
-  #judgeInView(message: Message): string | null {
+  #judgeInView(replica: ReplicaId, message: Message): string | null {
     const inView = this.#views.get(message.view);
     if (!inView) return null;
     const { view, installed, synced } = inView;
@@ -157,11 +158,12 @@ export class VotesChecker implements RunObserver {
     if (message.type === "SYNC") {
       const instance = instanceOf(message.batch) ?? 0;
       synced.set(message.regency, instance);
-      if (new Set(message.stopData.map(({ replica }) => replica)).size < view.reachable) return "ENOUGH_STOPDATA";
+      if (new Set(message.stopData.map((data) => data.replica)).size < view.reachable) return "ENOUGH_STOPDATA";
       const newest = Math.max(0, ...message.stopData.map(({ record }) => record?.instance ?? 0));
       return newest > 0 && instance !== newest ? "NEWEST_INSTANCE" : null;
     }
     if (!("instance" in message)) return null;
+    if (message.type === "PROPOSE" && leaderOf(view, message.regency, message.instance) !== replica) return "OWN_TURN";
     const lowest = (synced.get(message.regency) ?? 0) + (message.type === "PROPOSE" ? 1 : 0);
     return message.instance < lowest ? "ABOVE_SYNC" : null;
   }
