@@ -112,7 +112,9 @@ export class Relay implements Listener {
    */
   #toLeader(entry: PendingRequest): boolean {
     const { leader } = this.#ordering.chain;
-    if ((entry.relayedUs !== null && !this.#isLost(entry)) || this.#queue.crowded) return false;
+    // A FORWARD to all has reached the leader too, so a client that resends its requests causes no second copies.
+    const isSent = entry.relayedUs !== null || entry.announcedUs !== null;
+    if ((isSent && !this.#isLost(entry)) || this.#queue.crowded) return false;
     // The leader remembers a limited number of FORWARDs per member, and more would evict recent ones. On a link that is
     // backed up, they would only lengthen the queue.
     if (this.#undecided.size >= UNDECIDED_MAX || !this.#forwarding.announcer.hasRoom(leader, QUEUED_WINDOWS))

@@ -31,6 +31,14 @@ describe("a cluster without a faulty replica", () => {
     expect(recoveryS).toBeLessThan(5);
   });
 
+  it("does not relay what it has forwarded to all when clients resend a burst to a new leader", async () => {
+    const cell: Cell = { ...PLAIN, links: "4.2Mbit", load: "burst3", cluster: "malicious" };
+    // The checker of repetitions rejects a run with too many copies.
+    const { answered, leaderChanges } = await new CellRun({ cell, seed: 2 }).measure();
+    expect(answered).toBe(660);
+    expect(leaderChanges).toBeGreaterThan(0);
+  });
+
   it.each<Partial<Cell>>([{ disks: "8s" }, { disks: "30s" }, { links: "delay20s" }])(
     "keeps the successor of a crashed leader with %j",
     async (slow) => {
