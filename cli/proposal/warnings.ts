@@ -14,7 +14,7 @@ import { writeErr } from "../terminal/io.ts";
 import { type Command, reading } from "./connection.ts";
 import { warningsText } from "./text.ts";
 
-const OF_RIVALS = ["VOIDS", "UNDONE_BY", "COMPLETES", STILL_COMPLETABLE];
+const OF_RIVALS = ["VOIDS", "SAME_CHANGE", "UNDONE_BY", "COMPLETES", STILL_COMPLETABLE];
 
 /** The context for steps that are built offline. Steps for the founding level are valid at every level. */
 export const NO_CONTEXT = { level: FOUNDING_LEVEL, names: new Map(), clients: { open: false, clients: [] } };

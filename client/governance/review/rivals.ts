@@ -5,6 +5,7 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import { type Proposal, statementsOf } from "../../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../../protocol/governance/record.ts";
+import type { Reconfiguration } from "../../../protocol/membership/reconfiguration.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { timeText } from "../../base/text.ts";
 import { type Finding, STILL_COMPLETABLE } from "./finding.ts";
@@ -49,7 +50,12 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     const undoes = pairs.some(({ mine, theirs }) => mine.subject === theirs.subject && theirs.number > mine.number);
     const which = proposalText(other);
     const found: Finding[] = [];
-    if (changesView(proposal) && changesView(other.proposal)) {
+    const sharesChanges = hasSameChanges(proposal, other);
+    if (sharesChanges) {
+      const text = `${which} makes the same change of the view, so it is not voided: its other steps can still be approved and executed`;
+      found.push({ code: "SAME_CHANGE", text });
+    }
+    if (changesView(proposal) && changesView(other.proposal) && !sharesChanges) {
       found.push(
         { code: "VOIDS", text: `it voids ${which}, which also changes the view` },
         ...outlivingKeys(other, before),
@@ -60,8 +66,13 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
         : "that proposal is an earlier change to the same subject";
       found.push({ code: "VOIDS", text: `it voids ${which}, unless that proposal is finished first: ${why}` });
     }
-    if (undoes)
-      found.push({ code: "UNDONE_BY", text: `${which} is a later change to the same subject, and could undo it` });
+    if (undoes) {
+      const until = `until ${timeText(other.proposal.notAfterMs)}, even if it is void by then`;
+      found.push({
+        code: "UNDONE_BY",
+        text: `${which} is a later change to the same subject, and could undo it ${until}`,
+      });
+    }
     if (!isApproved(other, before) && later.some((view) => isApproved(other, view))) {
       found.push({
         code: "COMPLETES",
@@ -77,7 +88,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
  * not be given up (protocol section 11, "Abandoned proposals").
  */
 function outlivingKeys(other: PendingProposal, view: View): Finding[] {
-  const changes = reconfigurationsIn(other.proposal.steps.filter((_, at) => !other.done?.[at]));
+  const changes = listOpenChanges(other);
   if (changes[0]?.expected !== view.digest) return [];
   const named = changes.flatMap(({ change }) => {
     if ("member" in change) return `the new replica ${change.member.id}`;
@@ -98,6 +109,17 @@ function numbered(crypto: Crypto, proposal: Proposal): { subject: string; number
   return statementsOf(proposal)
     .filter(({ type }) => type !== "invite" && type !== "reconfigure")
     .map((statement) => ({ subject: subjectOf(crypto, statement), number: statement.number }));
+}
+
+function listOpenChanges({ proposal, done }: PendingProposal): Reconfiguration[] {
+  return reconfigurationsIn(proposal.steps.filter((_, at) => !done?.[at]));
+}
+
+/** Whether both create the same views, as far as the shorter one goes. A step counts as done whoever made its view. */
+function hasSameChanges({ steps }: Proposal, other: PendingProposal): boolean {
+  const [own, theirs] = [reconfigurationsIn(steps), listOpenChanges(other)];
+  const common = own.slice(0, theirs.length);
+  return common.length > 0 && common.every(({ resulting }, at) => resulting === theirs[at]?.resulting);
 }
 
 function changesView({ steps }: Proposal): boolean {

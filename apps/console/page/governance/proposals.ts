@@ -40,9 +40,15 @@ function isOpen({ state }: Standing): boolean {
   return state === "pending" || state === "approved" || state === "partly-done";
 }
 
-function standing({ state, approvals, needed }: Standing): HTMLElement {
+/** Another proposal may have done some of the steps, or the administrators may have changed since. */
+function lacksApprovals({ state, approvals, needed }: Standing): boolean {
+  return state === "pending" || (state === "partly-done" && approvals.length < needed);
+}
+
+function standing(proposal: Standing): HTMLElement {
+  const { state, approvals, needed } = proposal;
   const [words, tone] = STATES[state];
-  const count = state === "pending" ? `: ${approvals.length} of ${counted(needed, "approval")}` : "";
+  const count = lacksApprovals(proposal) ? `: ${approvals.length} of ${counted(needed, "approval")}` : "";
   return make("span", { class: `standing ${tone}` }, make("i", { class: "dot" }), `${words}${count}`);
 }
 
@@ -219,11 +225,10 @@ function sharesText(parties: Review["parties"]): string {
 }
 
 /** The commands omit --yes and --force, so `kv` shows the proposal and asks for confirmation. */
-function commandsFor({ id, state, review }: ProposalInfo, command: CommandOf): Child[] {
-  if (state === "approved" || state === "partly-done") {
-    return [command("To execute the remaining steps:", `proposal finish ${id}`)];
-  }
-  if (state !== "pending") return [];
+function commandsFor(proposal: ProposalInfo, command: CommandOf): Child[] {
+  const { id, review } = proposal;
+  if (!isOpen(proposal)) return [];
+  if (!lacksApprovals(proposal)) return [command("To execute the remaining steps:", `proposal finish ${id}`)];
   const reject = command("To reject it (advisory only):", `proposal reject ${id}`);
   if (review.refusals.length > 0) return [reject];
   const file = `proposal-${id.slice(0, 12)}.json`;

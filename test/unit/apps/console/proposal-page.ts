@@ -1,5 +1,6 @@
 /** Renders the console's page of a pending proposal without a browser. */
 import { vi } from "vitest";
+import type { ProposalInfo } from "../../../../client/governance/ballots/proposal-info.ts";
 import type { Review } from "../../../../client/governance/review/review.ts";
 
 /** Imported by a variable, because the page is type-checked separately, with the DOM's types. */
@@ -17,11 +18,15 @@ function createElement(tag: string): object {
 }
 
 /** The text that is visible without a click, apart from the proposal's id. */
-export function renderProposal(review: Review): string {
+export function renderProposal(review: Review, standing: Partial<ProposalInfo> = {}): string {
   const info = { id: "", state: "pending", reason: null, approvals: [], rejections: [], needed: 3, steps: [], review };
   vi.stubGlobal("document", { createElement });
   try {
-    return proposalPage(info, [], () => null).join("\n");
+    return proposalPage(
+      { ...info, ...standing },
+      [],
+      standing.state ? (_: string, words: string) => words : () => null,
+    ).join("\n");
   } finally {
     vi.unstubAllGlobals();
   }

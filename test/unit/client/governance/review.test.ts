@@ -1,4 +1,5 @@
 /** What an approver sees and refuses if the proposer is dishonest (protocol section 11, "What an approver sees"). */
+
 import { describe, expect, it } from "vitest";
 import { describeStatement, descriptionLines } from "../../../../client/governance/review/describe.ts";
 import { type Finding, requireApprovable, reviewLines } from "../../../../client/governance/review/review.ts";
@@ -19,6 +20,7 @@ import { encodeSignedStatement, encodeUpgrade, signStatement } from "../../../..
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import { encodeRetention } from "../../../../protocol/ordering/settings.ts";
 import type { Member, View } from "../../../../protocol/ordering/view.ts";
+import { renderProposal } from "../../apps/console/proposal-page.ts";
 import { addressOf, crypto } from "../../protocol/view-fixture.ts";
 import {
   administrators,
@@ -300,6 +302,20 @@ describe("the review of a proposal while others are pending", () => {
       "STILL_COMPLETABLE",
     ]);
     expect(told(grant, { pending: pendingOf(grant, 0) })).toEqual([]);
+  });
+
+  it("does not claim to void one that begins with the same change of the view", () => {
+    const party = joiningParty("erin");
+    const whole = steps({ type: "addParty", party });
+    const replicaOnly = whole.slice(0, whole.findIndex(({ type }) => type === "reconfigure") + 1);
+    const warnings = told(replicaOnly, { pending: pendingOf(whole, 5) });
+    expect([warnings.includes("SAME_CHANGE"), warnings.includes("VOIDS")]).toEqual([true, false]);
+  });
+
+  it("lets the console offer to approve a partly executed one that lacks approvals, and otherwise to finish it", () => {
+    const page = (needed: number) => renderProposal(reviewed(grant), { state: "partly-done", needed });
+    expect(page(3)).toMatch(/Partly executed: 0 of 3 approvals.*proposal approve/s);
+    expect(page(0)).toMatch(/proposal finish/);
   });
 
   it("warns of a pending grant that could undo this revocation", () => {
