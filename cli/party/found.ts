@@ -31,7 +31,7 @@ import { formatBytes, tableText } from "../terminal/text.ts";
 import { gatherParties } from "./own-party.ts";
 import { type Refounding, refoundingOf } from "./refounding.ts";
 import { refoundingJson, refoundingLines, refoundingSteps, refoundingWarnings } from "./refounding-text.ts";
-import { type FoundOptions, settingsOf, settingsWarnings } from "./settings.ts";
+import { type FoundOptions, levelWarnings, settingsOf, settingsWarnings } from "./settings.ts";
 import { type Written, writeFounding } from "./write-founding.ts";
 
 /** @throws QuorateError CONFIG_*, KEY_FILE_*, INVALID_ARGUMENT, DIRECTORY_EXISTS, SNAPSHOT_INVALID; CommandExit */
@@ -59,7 +59,11 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
   const written = await writeFounding({ directory, charter, replica, snapshot: options.snapshot, mirrored });
   const rows = parties.map((party) => rowOf(party, idOf(party))).sort((a, b) => a.replica - b.replica);
   const fingerprint = fingerprintOf(cluster);
-  const warnings = [...(old ? refoundingWarnings(old, parties) : []), ...settingsWarnings(parties.length, settings)];
+  const warnings = [
+    ...(old ? refoundingWarnings(old, parties) : []),
+    ...levelWarnings(parties, settings.level, old?.summary.level),
+    ...settingsWarnings(parties.length, settings),
+  ];
   const quota = settings.quotaBytes ?? old?.contents.rules?.quotas.find(({ party }) => party === EVERY_PARTY)?.bytes;
   if (quota === undefined && settings.level >= SINCE.rules && settings.clients !== "open")
     warnings.push("there is no default quota, so one party can fill every replica's disk and memory; add --quota SIZE");
@@ -73,7 +77,7 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
     const lines = [
       `${HEADINGS[written]} ${directory}: you are ${own.name}, replica ${replica}`,
       partiesTable(rows),
-      ...settingsLines(cluster.view, settings),
+      ...settingsLines(cluster.view, settings, old),
       ...(quota === undefined ? [] : [`quota        ${formatBytes(quota)} for each party by default`]),
       ...(old ? ["", ...refoundingLines(old)] : []),
       "",
@@ -138,12 +142,17 @@ function partiesTable(rows: readonly ReturnType<typeof rowOf>[]): string {
   );
 }
 
-function settingsLines(view: View, { level, threshold, clients, signedRequests }: CharterSettings): string[] {
+function settingsLines(
+  view: View,
+  { level, threshold, clients, signedRequests }: CharterSettings,
+  old: Refounding | null,
+): string[] {
   const { n, f, quorum } = view;
+  const isKept = old?.inCharter.kept?.partyGrants?.some(({ parent }) => parent === undefined);
   return [
     `cluster      n=${n} f=${f} quorum=${quorum} ${modeText(view)} level=${level}${signedRequests ? " signed-requests" : ""}`,
     `changes      need the approval of ${threshold} of ${n} parties`,
-    `clients      ${CLIENTS[clients]}`,
+    `clients      ${CLIENTS[clients]}${isKept ? "; those listed below have their kept rights instead" : ""}`,
   ];
 }
 

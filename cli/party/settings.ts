@@ -66,6 +66,16 @@ export function settingsOf(parties: readonly Party[], options: FoundOptions, old
   };
 }
 
+/** The lowest party file decides the level, so one party could make the others give up protections unnoticed. */
+export function levelWarnings(parties: readonly Party[], level: number, snapshotLevel = 0): string[] {
+  const expected = Math.min(Math.max(snapshotLevel, ...parties.map(({ file }) => file.level)), LEVEL_NEWEST);
+  if (level >= expected) return [];
+  const names = parties.filter(({ file }) => file.level === level).map(({ name }) => name);
+  return [
+    `the cluster starts at level ${level} instead of ${expected}, without the protections of later levels, because the party file of ${names.sort().join(", ")} supports no more; recreate that file with a later release, or run kv view upgrade later`,
+  ];
+}
+
 export function settingsWarnings(n: number, { mode, f, threshold, clients }: CharterSettings): string[] {
   const warnings: string[] = [];
   if (f === 0) {

@@ -122,6 +122,7 @@ test("kv party found --keep moves a party's rights and application clients to it
   expect([grants.parentOf(shop.id), grants.expiryOf(brief.id)]).toEqual([alice, 2 * START_MS]);
   expect([grants.isFinal(stolen.id), keysOf("alice")]).toEqual([true, 2]);
   expect(out).toMatch(new RegExp(`${hex(alice)} +alice +"r/" +"alice/" "extra/"`));
+  expect(out).toContain("those listed below have their kept rights instead");
   await parties.found("bob", NAMES.map((name) => parties.file(name)).reverse(), ...options);
   expect((await parties.start("bob")).entries).toEqual(entries);
 });
@@ -136,7 +137,9 @@ test("kv party found --from-snapshot --clients open drops former writers' names,
 });
 
 test("kv party found rejects quotas and write rules below protocol level 7, and reuse of another party's old client key", async () => {
-  expect(await refusal({ level: 6 })).toBe("0 ");
+  expect(await refusal({ level: 6 })).toMatch(
+    /^0 kv: warning: the cluster starts at level 6 instead of 11, .* of dave .*\n$/,
+  );
   expect(await refusal({ level: 6 }, "--quota", "1")).toMatch(/^2 .*--quota needs level 7/);
   expect(await refusal({ level: 6 }, ...from)).toMatch(/^2 .*has rules, quotas or added clients, which need level 7/);
   expect(await refusal({ client: main.identity }, ...from)).toMatch(/^2 .*of dave has keys of the old cluster/);
