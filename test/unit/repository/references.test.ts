@@ -19,7 +19,6 @@ const PAGES_WITH_RELEASES = [
   "docs/guides/etcd-api.md",
   "docs/operating/older-releases.md",
   "docs/operating/upgrading.md",
-  "docs/performance.md",
   "docs/reference/cli.md",
   "docs/reference/client.md",
 ];
