@@ -12,7 +12,7 @@ export const HOST = "127.0.0.1";
  * Above 10080, which `fetch` and browsers refuse, and below the ports of the releases' stored clusters and the
  * ephemeral ones.
  */
-const PORTS = { from: 10_100, below: 30_600 };
+const PORTS = { from: 10_100, below: 30_200 };
 const SLOT_SIZE = 10;
 
 let next = PORTS.from;

@@ -31,6 +31,7 @@ export const RELEASE = {
   v0_5_0: "66f96db2",
   v0_6_0: "6d65461a",
   v0_7_0: "f48e634a",
+  v0_8_0: "21102d0e",
 } as const;
 export type Release = (typeof RELEASE)[keyof typeof RELEASE];
 export const RELEASES: readonly Release[] = Object.values(RELEASE);
@@ -44,6 +45,7 @@ const VERSIONS: Readonly<Record<Release, string>> = {
   [RELEASE.v0_5_0]: "0.5.0",
   [RELEASE.v0_6_0]: "0.6.0",
   [RELEASE.v0_7_0]: "0.7.0",
+  [RELEASE.v0_8_0]: "0.8.0",
 };
 
 export interface ReleasedPrograms {
