@@ -76,6 +76,8 @@ export class ReadSet {
   }
 
   #ask(key: Uint8Array, revision: number): Promise<Answer> {
+    // A request without any time could still be answered, and keep an abandoned function running.
+    if (this.#budget.leftMs === 0) return Promise.reject(this.#budget.timedOut({ outcome: "not-sent" }));
     // The commit compares only revisions, so it would not notice a value that one replica has made up.
     const options = { consistency: "linearizable", ...this.#budget.rest } as const;
     const command = () => ({ type: "getAt", key, revision }) as const;

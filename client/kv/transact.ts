@@ -5,7 +5,8 @@
  * 2. Its writes are sent in one command, and only after its function has returned with all reads answered.
  * 3. That command succeeds only if every key that was read is unchanged, and the caller's conditions are true.
  * 4. Another attempt begins only if this one certainly wrote nothing.
- * 5. After `timeoutMs` or an abort, no such command is sent. A function that still runs is left to end by itself.
+ * 5. After `timeoutMs` or an abort, no such command is submitted, and none is sent once the call has ended. A function
+ *    that still runs is left to end by itself, but its reads fail.
  */
 
 import { EMPTY, latin1 } from "../../protocol/base/bytes.ts";

@@ -108,6 +108,23 @@ describe("while the function runs", () => {
     expect(await awaitResult(clock, kv.get("k"))).toBeNull();
   });
 
+  test("a function that kv.transact has abandoned cannot read any more", async () => {
+    const { kv, clock } = await contended([]);
+    const send = vi.spyOn(kv.service, "invokeUnorderedHashed");
+    let read: Promise<unknown> | undefined;
+    const call = kv.transact(
+      async (tx) => {
+        await sleep(clock, 200);
+        read = tx.get(kv, "k").catch((error) => error);
+      },
+      { timeoutMs: 100 },
+    );
+    expect(await errorOf(clock, call, 100)).toMatchObject({ code: "TIMEOUT" });
+    await clock.advance(200);
+    expect(send).not.toHaveBeenCalled();
+    expect(await read).toMatchObject({ code: "TIMEOUT" });
+  });
+
   test("kv.update outlasts its timeoutMs, and writes", async () => {
     const { kv, clock, work } = await contended([], 1_000);
     expect(await awaitResult(clock, update(kv, work, { timeoutMs: 100 }), 1_000)).toMatchObject({ value: "mine" });
