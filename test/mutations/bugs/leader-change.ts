@@ -303,12 +303,13 @@ export const BUGS: readonly Mutation[] = [
     rule: "4.7: on reconnect the messages of the running instance are sent again",
     search: "targeted",
     file: "server/consensus/agreement/own-messages.ts",
-    find: "if (ownWrite) this.#context.send(to, ownWrite);",
-    replace: "",
+    find: "for (const message of this.#votesIn(each)) this.#context.send(to, message);",
+    replace:
+      'for (const message of this.#votesIn(each)) if (message.type !== "WRITE") this.#context.send(to, message);',
     also: [
       {
         file: "server/consensus/agreement/own-messages.ts",
-        find: "if (ownAccept) this.#context.send(to, ownAccept);",
+        find: "if (each.round.ownAccept) this.#context.send(to, each.round.ownAccept);",
         replace: "",
       },
     ],

@@ -64,8 +64,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, restart rules: a clean stop journals every WRITE beyond the accept records",
     search: "targeted",
     file: "server/consensus/agreement/own-messages.ts",
-    find: "if (round.ownWrite) messages.push(round.ownWrite);",
-    replace: "",
+    find: "voted.flatMap((each) => this.#votesIn(each));",
+    replace: 'voted.flatMap((each) => this.#votesIn(each)).filter(({ type }) => type !== "WRITE");',
   },
   {
     name: "clean-stop-forgets-proposals",

@@ -297,8 +297,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: salvage never changes the survivor's data",
     foundBy: "test/unit/cli/snapshot/salvage.test.ts",
     file: "server/process/survivor.ts",
-    find: "openStorage({ directory: folder,",
-    replace: "openStorage({ directory: dataDir,",
+    find: "await openCopy(config, folder);",
+    replace: "await openCopy(config, dataDir);",
   },
   {
     name: "open-admin-port-without-a-file",
