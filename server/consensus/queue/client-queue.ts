@@ -54,6 +54,8 @@ export class ClientQueue {
   /** The slots before `head` are empty. */
   readonly entries: (PendingRequest | undefined)[] = [];
   head = 0;
+  /** The cost of the decided entries that are still in `entries`, behind a pending one. */
+  #skippedCost = 0;
   /** The urgent entries, in the order in which they became urgent. Null saves an allocation for most clients. */
   urgent: Set<PendingRequest> | null = null;
   cost = 0;
@@ -119,12 +121,24 @@ export class ClientQueue {
     const { entries } = this;
     this.#tally(entry, -1);
     // A decided entry is skipped in place. Any other is moving to another account, and must not be offered here again.
-    if (entry.state !== "decided") entries.splice(entries.indexOf(entry), 1);
-    while (this.head < entries.length && entries[this.head]?.state === "decided") entries[this.head++] = undefined;
-    // Compact the array rarely, to amortize the cost.
-    if (this.head <= 256 || this.head * 2 <= entries.length) return;
-    entries.splice(0, this.head);
+    if (entry.state === "decided") this.#skippedCost += entry.cost;
+    else entries.splice(entries.indexOf(entry), 1);
+    for (let first = this.oldest; first?.state === "decided"; first = this.oldest) {
+      this.#skippedCost -= first.cost;
+      entries[this.head++] = undefined;
+    }
+    // Compacting is rare, which amortizes it. But one request that the leader lacks must not keep all later ones alive.
+    if (this.#skippedCost > this.cost || (this.head > 256 && this.head * 2 > entries.length)) this.#compact();
+  }
+
+  #compact(): void {
+    const { entries } = this;
+    let kept = 0;
+    for (let at = this.head; at < entries.length; at++)
+      if (entries[at]?.state !== "decided") entries[kept++] = entries[at];
+    entries.length = kept;
     this.head = 0;
+    this.#skippedCost = 0;
   }
 
   #tally(entry: PendingRequest, sign: 1 | -1): void {

@@ -36,6 +36,24 @@ function batchOf(...requests: Request[]): ExecutedBatch {
 }
 
 describe("a replica's request queue", () => {
+  it("lets go of decided requests behind one that is still pending, and keeps the order of the rest", () => {
+    const queue = new RequestQueue();
+    const pending = [request(1)];
+    queue.add(request(1), ENVELOPE, 0, 0);
+    const { entries } = (queue.find(request(1).key) as PendingRequest).queue;
+    for (let sequence = 2; sequence <= 500; sequence++) {
+      const each = request(sequence);
+      queue.add(each, ENVELOPE, 0, 0);
+      if (sequence % 100 === 0) pending.push(each);
+      else {
+        queue.decided([each], 0);
+        queue.executed(batchOf(each), 0);
+      }
+      expect(entries.length).toBeLessThanOrEqual(2 * pending.length);
+    }
+    expect(queue.take(LIMITS).map((entry) => entry.request.sequence)).toEqual([1, 100, 200, 300, 400, 500]);
+  });
+
   it("keeps a request when a different one with its sequence number is decided, and accepts it meanwhile", () => {
     const queue = new RequestQueue();
     const [pending, late] = [requestOf(1, 1, 10), requestOf(1, 2, 10)];
