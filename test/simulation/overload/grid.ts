@@ -64,6 +64,11 @@ const NOISY_CELLS: ReadonlySet<string> = new Set([
   "5ms/lossy/burst3/allPause/bft4",
   "15s/4.2Mbit/retries/crash/bft7",
   "30s/fast/1.5MB/crash/bft4",
+  "5ms/lossy/1.5MB/none/bft4",
+  "3s/fast/burst3/crash/cft3",
+  "15s-some/lossy/1.5MB/twoPause/cft3",
+  "5ms/4.2Mbit/burst30/crash/cft3",
+  "30s-some/lossy/retries/allPause/bft7",
 ]);
 
 export function nameOf({ disks, links, load, event, cluster }: Cell): string {
