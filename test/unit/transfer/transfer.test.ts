@@ -185,7 +185,7 @@ describe("state transfer to an empty disk", () => {
     const run = setUp(usual);
     const result = await outcome(run);
     expect(result?.place.instance).toBe(119);
-    expect(result?.certificate?.instance).toBe(120);
+    expect(result?.certificate, "the peers offer only that of instance 120").toBeNull();
     expectRight(run.storage, 119);
     expect(run.faults).toEqual([]);
     expect(run.transfer.progress).toMatchObject({ phase: "install", donor: 0, sources: [1], secondsLeft: null });
