@@ -49,17 +49,19 @@ function offer(wanted: number, accepted: number): Extract<Message, { type: "OFFE
   return { type: "OFFER", view: 0, regency: 0, wanted, decided: 0, newest: certificate(accepted), ...nothing };
 }
 
-/** Replica 1, which starts with four executed instances. */
+/** A replica that starts with four executed instances. */
 class Replica {
   readonly #checker = new VotesChecker(fastCrypto);
+  readonly #id: number;
 
-  constructor() {
+  constructor(id = 1) {
+    this.#id = id;
     this.boot({});
   }
 
   boot(at: Partial<Booted>): this {
     this.#checker.booted({
-      replica: 1,
+      replica: this.#id,
       view,
       regency: 0,
       executed: 4,
@@ -78,7 +80,7 @@ class Replica {
   }
 
   step(input: Input, effects: readonly Effect[] = [], answersReads = false): this {
-    this.#checker.stepped({ replica: 1, input, effects, answersReads: () => answersReads });
+    this.#checker.stepped({ replica: this.#id, input, effects, answersReads: () => answersReads });
     return this;
   }
 
@@ -108,7 +110,7 @@ class Replica {
   }
 
   send(message: Message): this {
-    this.#checker.voted({ replica: 1, message });
+    this.#checker.voted({ replica: this.#id, message });
     return this;
   }
 }
@@ -120,7 +122,8 @@ test.each<[string, (replica: Replica) => Replica]>([
   ["JOURNAL_STOP", (r) => r.send(stop(1))],
   ["BOUNDED_STOP", (r) => r.request(5)],
   ["EARLY_AFTER_ACCEPT", (r) => r.journalAccept(5).send(propose(6))],
-  ["ABSTAIN", (r) => r.send(propose(5)).boot({}).send(write(5))],
+  ["OWN_TURN", (r) => r.send(propose(5))],
+  ["ABSTAIN", () => new Replica(0).send(propose(5)).boot({}).send(write(5))],
   ["ERASE_CLEAN_STOP", (r) => r.boot({ cleanStop: true }).send(write(5))],
   ["ONE_SYNC", (r) => r.install(1).boot({ regency: 1 }).send(sync(5))],
   ["ONE_SYNC", (r) => r.loseDisk().install(1).recover().send(sync(5))],
@@ -141,7 +144,7 @@ test.each<[string, (replica: Replica) => Replica]>([
 });
 
 test("accepts a replica that votes, proposes early, changes the leader, loses its disk and recovers", () => {
-  const replica = new Replica().send(propose(5)).send(write(5)).journalAccept(5).send(accept(5)).send(propose(6));
+  const replica = new Replica(0).send(propose(5)).send(write(5)).journalAccept(5).send(accept(5)).send(propose(6));
   replica.request(1).install(1).send(sync(5)).loseDisk().install(1).execute(6).recover();
   expect(() => replica.send(offer(5, 6)).step(TICK, [], true)).not.toThrow();
 });
