@@ -138,7 +138,7 @@ export interface KeyCount {
   count: number;
   next: string | null;
   /** The work beyond counting, in searches of the log. */
-  searched: number;
+  searched?: number;
 }
 
 /** The changes of the store that are still kept. */

@@ -80,7 +80,7 @@ export class Overlay {
   count(range: Scan, { at, keysMax }: CountOptions): KeyCount {
     const changed = at === undefined ? this.#changed : null;
     if (!changed) return this.#countCommitted(range, { at, keysMax });
-    const total: KeyCount = { scanned: 0, count: 0, next: null, searched: 0 };
+    const total: Required<KeyCount> = { scanned: 0, count: 0, next: null, searched: 0 };
     const take = (key: string, exists: boolean): boolean => {
       if (total.scanned === keysMax) total.next ??= key;
       if (total.next !== null) return false;

@@ -118,7 +118,7 @@ export class Reads {
   count(command: StoreCommandOf<"count">): StoreResultOf<"counted"> {
     const at = this.#at(command.revision);
     const keysMax = Math.min(COUNTED_KEYS_MAX, this.#work.keysLeft);
-    const { scanned, count, next, searched } = this.#view.count(scanOf(command), { at, keysMax });
+    const { scanned, count, next, searched = 0 } = this.#view.count(scanOf(command), { at, keysMax });
     // An empty range is answered even if the client is over its limit.
     if (scanned > 0) this.#work.scan(scanned);
     this.#work.search(searched);

@@ -41,7 +41,7 @@ export class Versions {
 
   /** See `StoreHistory.count`. A null `at` is the newest revision. */
   count(range: Scan, { at, keysMax }: { readonly at: number | null; readonly keysMax: number }): KeyCount {
-    const counted: KeyCount = { scanned: 0, count: 0, next: null, searched: 0 };
+    const counted: Required<KeyCount> = { scanned: 0, count: 0, next: null, searched: 0 };
     const visit = (key: string, slot: number): boolean => {
       if (counted.scanned === keysMax) {
         counted.next = key;
