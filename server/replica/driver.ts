@@ -105,8 +105,8 @@ export class Driver {
     const foundingUpgrade = followFounding(parts.foundingUpgrades, executor);
     this.space = new Space(parts);
     this.#wakeUp = new WakeUp(parts.clock, () => this.schedule());
-    const [known, cacheBytesMax] = [executor.governed.grants, parts.heap?.cacheBytesMax];
-    this.authenticity = new Authenticity({ crypto, cluster, self, identity, known, cacheBytesMax });
+    const known = executor.governed.grants;
+    this.authenticity = new Authenticity({ crypto, cluster, self, identity, known, cacheLimit: parts.heap });
     // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with invalid
     // signatures that every replica has to verify.
     const authenticate: Authenticate = hooks.authenticating((request, envelope) =>

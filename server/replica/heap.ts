@@ -32,13 +32,20 @@ const FULL = 0.5;
 const FULL_TIMES = 2;
 /** The share of the reserve that watches and connections may use, so that they go on while new keys are refused. */
 const CLIENTS_SHARE = FULL / 2;
+const CLIENTS_ALLOWANCE_BYTES_MAX = 8 * MIB;
 /**
  * While refusing keys, a replica forces a GC at this interval (at least `PAUSE_TIMES` GC durations), because an idle V8
  * runs none and freed memory would go unnoticed.
  */
 const COLLECTED_MS_MAX = 5_000;
 const PAUSE_TIMES = 100;
-/** Maximum size of each cache, reached with a heap of 1 GiB or more. */
+/**
+ * At their full sizes, the caches, the pending requests and two groups of unwritten changes take this share of the heap
+ * together. That exceeds the reserve, so they shrink in proportion when less is free, down to `BUFFERS_SCALE_MIN`.
+ */
+const BUFFERS_SHARE = 1 / 2;
+const BUFFERS_SCALE_MIN = 1 / 16;
+/** Maximum size of each cache. */
 const CACHE_BYTES_MAX = 32 * MIB;
 /** The process is measured after this many bytes of requests or batches. */
 const CHECK_BYTES = 2 * MIB;
@@ -90,16 +97,22 @@ export class Heap {
   #collectionMs = 0;
   /** True while waiting for the report of a forced collection. */
   #collecting = false;
+  /**
+   * The heap size from which the limits of buffers and caches follow. It is lower than the true one if little is free.
+   */
+  #scaledBytes: number;
 
   /** Without `process`, only the heap is bounded. */
   constructor(figures: HeapFigures = V8, process?: ProcessMemory) {
     this.#process = process;
     this.#figures = figures;
     this.bytesMax = figures.bytesMax;
+    this.#scaledBytes = figures.bytesMax;
     this.#close = figures.collected(() => {
       this.#live = figures.used();
       this.#heldThen = null;
-      const full = this.#live > figures.bytesMax - this.#reserveBytes * FULL;
+      this.#scaleBuffers(this.#live);
+      const full = this.#live > this.#fullBytes;
       // Forced collections do not count, because only V8's own ones indicate memory pressure.
       if (!full) this.#fullTimes = 0;
       else if (!this.#collecting) this.#fullTimes++;
@@ -112,14 +125,23 @@ export class Heap {
     return Math.max(this.#figures.bytesMax * RESERVE, RESERVE_BYTES_MIN);
   }
 
-  /** The limit for each cache. Caches use the reserve, so they may grow while new keys are refused. */
-  get cacheBytesMax(): number {
-    return Math.min(CACHE_BYTES_MAX, this.#figures.bytesMax / 32);
+  get #fullBytes(): number {
+    return this.bytesMax - this.#reserveBytes * FULL;
   }
 
-  /** The limit for changes that are not on disk yet, which pile up while the disk is slow. */
+  #scaleBuffers(usedBytes: number): void {
+    const fittingBytes = (this.#fullBytes - usedBytes) / BUFFERS_SHARE;
+    this.#scaledBytes = Math.min(this.bytesMax, Math.max(fittingBytes, this.bytesMax * BUFFERS_SCALE_MIN));
+  }
+
+  /** The current limit for each cache. Caches use the reserve, so they may grow while new keys are refused. */
+  get cacheBytesMax(): number {
+    return Math.min(CACHE_BYTES_MAX, this.#scaledBytes / 32);
+  }
+
+  /** The limit for changes that pile up while the disk is slow. The group that is being written can be as large. */
   get unwrittenBytesMax(): number {
-    return Math.min(this.#figures.bytesMax / 8, this.inFlightBytesMax);
+    return Math.min(this.#scaledBytes / 8, this.inFlightBytesMax);
   }
 
   /** The limit for requests waiting to be ordered. */
@@ -129,13 +151,13 @@ export class Heap {
 
   /** The limit for their number, because even the shortest request takes objects in the heap. */
   get pendingRequestsMax(): number {
-    return this.bytesMax / 16 / REQUEST_HEAP_BYTES;
+    return this.#scaledBytes / 16 / REQUEST_HEAP_BYTES;
   }
 
   /** The room for watches and connections: what keys have left free, and a part of the reserve. */
   roomFor(heldBytes: number): { readonly freeBytes: number; readonly allowanceBytes: number } {
     const freeBytes = this.#liveBytesMax + this.#reserveBytes * CLIENTS_SHARE - this.#estimate(heldBytes);
-    return { freeBytes, allowanceBytes: this.cacheBytesMax / 4 };
+    return { freeBytes, allowanceBytes: Math.min(CLIENTS_ALLOWANCE_BYTES_MAX, this.bytesMax / 128) };
   }
 
   #estimate(heldBytes: number): number {
@@ -195,7 +217,8 @@ export class Heap {
   guard(replica: Guarded, heldBytes: number): void {
     this.#heldWhenGuarded = heldBytes;
     this.#checkProcess();
-    const { low } = this.measure(heldBytes);
+    const { low, heapBytes } = this.measure(heldBytes);
+    this.#scaleBuffers(heapBytes);
     const idleMs = this.#figures.nowMs() - this.#collectedAtMs;
     if (low && idleMs >= Math.max(COLLECTED_MS_MAX, PAUSE_TIMES * this.#collectionMs)) this.#collect();
     const detail = this.#isCramped ? PROCESS_ALARM : HEAP_ALARM;

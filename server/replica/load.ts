@@ -93,7 +93,9 @@ function newExecutor(options: LoadOptions): Executor {
     service,
     levelNewest,
     limits: options.clientLimits,
-    cacheBytesMax: heap?.cacheBytesMax,
+    get cacheBytesMax(): number | undefined {
+      return heap?.cacheBytesMax;
+    },
   });
 }
 

@@ -25,6 +25,7 @@ import {
 } from "../../protocol/ordering/request.ts";
 import { positionOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Authentication } from "../consensus/state/contract.ts";
+import type { CacheLimit } from "../service/state.ts";
 import { ClientKeyring, type ClientKeys } from "./client-keyring.ts";
 
 export interface KnownClients {
@@ -48,13 +49,13 @@ export class Authenticity {
     self: ReplicaId;
     identity: Identity;
     known: KnownClients;
-    cacheBytesMax?: number | undefined;
+    cacheLimit?: CacheLimit | undefined;
   }) {
     this.#crypto = options.crypto;
     this.#cluster = options.cluster;
     this.#known = options.known;
-    const { crypto, cluster, identity: mine, cacheBytesMax: bytesMax } = options;
-    this.keyring = new ClientKeyring({ crypto, cluster: cluster.id, mine, bytesMax });
+    const { crypto, cluster, identity: mine, cacheLimit } = options;
+    this.keyring = new ClientKeyring({ crypto, cluster: cluster.id, mine, cacheLimit });
     this.#position = positionOf(options.cluster.view, options.self);
   }
 

@@ -13,6 +13,7 @@ import {
   sharedMacKey,
 } from "../../protocol/crypto/identity.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
+import type { CacheLimit } from "../service/state.ts";
 
 const CLIENTS_KEPT_MAX = 20_000;
 /** What the keys of one client take in the heap. */
@@ -31,8 +32,8 @@ export class ClientKeyring {
   readonly #crypto: Crypto;
   readonly #cluster: Digest;
   readonly #mine: Pick<Identity, "boxSecret">;
-  readonly #keptMax: number;
-  /** An approximate LRU in two generations, each at most half of `#keptMax`. A use promotes to `#clients`. */
+  readonly #cacheLimit: CacheLimit | undefined;
+  /** An approximate LRU in two generations, each at most half of the limit. A use promotes to `#clients`. */
   #clients = new Map<Digest, ClientKeys>();
   #before = new Map<Digest, ClientKeys>();
   /** Keys of connected clients. Never evicted, because a watch receives events without sending anything. */
@@ -42,9 +43,9 @@ export class ClientKeyring {
     crypto: Crypto;
     cluster: Digest;
     mine: Pick<Identity, "boxSecret">;
-    bytesMax?: number | undefined;
+    cacheLimit?: CacheLimit | undefined;
   }) {
-    this.#keptMax = Math.min(CLIENTS_KEPT_MAX, (options.bytesMax ?? Number.POSITIVE_INFINITY) / KEYS_HEAP_BYTES);
+    this.#cacheLimit = options.cacheLimit;
     this.#crypto = options.crypto;
     this.#cluster = options.cluster;
     this.#mine = options.mine;
@@ -98,7 +99,8 @@ export class ClientKeyring {
 
   /** Caches the keys. Only the older generation is evicted, so a flood of new clients does not displace active ones. */
   #keep(client: Digest, keys: ClientKeys): void {
-    if (this.#clients.size >= this.#keptMax / 2) {
+    const bytesMax = this.#cacheLimit?.cacheBytesMax ?? Number.POSITIVE_INFINITY;
+    if (this.#clients.size >= Math.min(CLIENTS_KEPT_MAX, bytesMax / KEYS_HEAP_BYTES) / 2) {
       this.#before = this.#clients;
       this.#clients = new Map();
     }

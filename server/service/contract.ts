@@ -20,7 +20,7 @@ export interface NamedEntries {
 export interface ServiceState {
   /** Only for the key-value service, which has several name spaces from level 2 on. */
   readonly named?: NamedEntries | undefined;
-  /** The memory that the service may use for caches. It is lower in a small heap. */
+  /** The memory that the service may use for caches. It is lower in a small heap, and falls as the heap fills. */
   readonly cacheBytesMax?: number | undefined;
   /** The stored bytes, not a copy. The caller must not change them. */
   get(key: string): Uint8Array | undefined;

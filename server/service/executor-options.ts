@@ -26,7 +26,7 @@ export interface ExecutorOptions extends Founding {
   readonly stored: StoredState;
   readonly applied: Position;
   readonly service: ServiceFactory;
-  /** Size of the value cache. The service may use the same amount for its own cache. */
+  /** Size of the value cache, read for each use. The service may use the same amount for its own cache. */
   readonly cacheBytesMax?: number | undefined;
   /** Only for tests. The limits must be the same on every replica. */
   readonly limits?: (Partial<Omit<ClientTableLimits, "maxClients">> & { readonly record?: RecordLimits }) | undefined;

@@ -102,7 +102,7 @@ export class KvService implements Service {
    */
   constructor(state: ServiceState, level?: () => number) {
     this.#levelSource = level ?? null;
-    const answers = new ValueCache(state.cacheBytesMax ?? ANSWERS_BYTES_MAX);
+    const answers = new ValueCache(() => state.cacheBytesMax ?? ANSWERS_BYTES_MAX);
     this.#store = new KvStore({
       state,
       level: this.#level,

@@ -56,7 +56,7 @@ export class StateParts {
   constructor(options: ExecutorOptions, { revoked, moveLeader }: Pick<Administered, "revoked" | "moveLeader">) {
     this.crypto = options.crypto;
     this.cluster = options.cluster;
-    this.state = new ReplicatedState(options.stored, options.cacheBytesMax);
+    this.state = new ReplicatedState(options.stored, options);
     this.level = new Level(options.stored, options.levelNewest ?? LEVEL_NEWEST);
     const { crypto, cluster } = options;
     this.settings = {

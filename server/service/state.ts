@@ -33,8 +33,12 @@ const CACHED_PER_READ_MAX = 4;
 /** A null value deletes the key. */
 export type Changes = ReadonlyMap<string, Uint8Array | null>;
 
+/** Read for each use, because it falls as the heap fills. */
+export type CacheLimit = Pick<ServiceState, "cacheBytesMax">;
+
 export class ReplicatedState {
   readonly #stored: StoredState;
+  readonly #limit: CacheLimit;
   readonly #cache: ValueCache;
   #current = new Map<string, Uint8Array | null>();
   /** Groups taken but not yet synced, oldest first. */
@@ -44,13 +48,16 @@ export class ReplicatedState {
 
   /** Accumulates the cost of accesses, in `REQUEST_COST` units, whether cached or not. The caller resets it. */
   accessCost = 0;
-  /** The service may have a second cache of this size. */
-  readonly cacheBytesMax: number;
 
-  constructor(stored: StoredState, cacheBytesMax = VALUE_CACHE_BYTES_MAX) {
+  constructor(stored: StoredState, limit: CacheLimit = {}) {
     this.#stored = stored;
-    this.cacheBytesMax = cacheBytesMax;
-    this.#cache = new ValueCache(cacheBytesMax);
+    this.#limit = limit;
+    this.#cache = new ValueCache(() => this.cacheBytesMax);
+  }
+
+  /** The service may have a second cache of this size. */
+  get cacheBytesMax(): number {
+    return this.#limit.cacheBytesMax ?? VALUE_CACHE_BYTES_MAX;
   }
 
   get(key: string): Uint8Array | undefined {

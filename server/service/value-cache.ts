@@ -37,14 +37,15 @@ const ENTRY_BYTES = 128;
  * Each has its own arena, so a dropped generation is freed completely.
  */
 export class ValueCache {
-  readonly #generationBytesMax: number;
+  readonly #bytesMax: () => number;
   #young = new Map<string, Uint8Array>();
   #old = new Map<string, Uint8Array>();
   #youngBytes = 0;
   #arena = new Arena();
 
-  constructor(bytesMax: number) {
-    this.#generationBytesMax = bytesMax / 2;
+  /** `bytesMax` may change. The cache follows as values are added. */
+  constructor(bytesMax: () => number) {
+    this.#bytesMax = bytesMax;
   }
 
   get isEmpty(): boolean {
@@ -66,11 +67,12 @@ export class ValueCache {
 
   #keep(key: string, value: Uint8Array, { isOwned }: { readonly isOwned: boolean }): void {
     const bytes = key.length + value.length + ENTRY_BYTES;
-    if (bytes > this.#generationBytesMax) {
+    const generationBytesMax = this.#bytesMax() / 2;
+    if (bytes > generationBytesMax) {
       this.delete(key);
       return;
     }
-    if (this.#youngBytes + bytes > this.#generationBytesMax) {
+    if (this.#youngBytes + bytes > generationBytesMax) {
       this.#old = this.#young;
       this.#young = new Map();
       this.#youngBytes = 0;

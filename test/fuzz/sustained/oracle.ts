@@ -59,6 +59,7 @@ async function runSeed(
     clients: random.pick(["open", "listed"]),
     workers: random.pick([0, 0, 1]),
     memoryLow: random.chance(0.4),
+    slowState: random.chance(0.4),
   };
   let finding: string | null = null;
   await Target.run(plan, async (target, kv) => {

@@ -1,5 +1,6 @@
 /** A cluster of real processes with small heaps and a little data, whose memory can be sampled. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -23,12 +24,28 @@ if (require("node:worker_threads").isMainThread) process.on("SIGUSR2", () => {
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   console.log("sample", heapUsed, arrayBuffers);
 });`;
+/**
+ * Delays each write of the state, so that unwritten changes pile up. It begins with the first sample, after the setup.
+ */
+const SLOW_STATE = `
+if (require("node:worker_threads").isMainThread) process.once("SIGUSR2", () => {
+  const { prototype } = require(${JSON.stringify(createRequire(import.meta.url).resolve("classic-level"))}).ClassicLevel;
+  const begin = prototype._chainedBatch;
+  prototype._chainedBatch = function () {
+    const batch = begin.call(this);
+    const write = batch._write.bind(batch);
+    if (this.location.endsWith("state"))
+      batch._write = (options) => require("node:timers/promises").setTimeout(1000).then(() => write(options));
+    return batch;
+  };
+});`;
 
 export interface Plan {
   readonly replicas: number;
   readonly clients: "open" | "listed";
   readonly workers: number;
   readonly memoryLow: boolean;
+  readonly slowState: boolean;
 }
 
 export class Target {
@@ -60,10 +77,10 @@ export class Target {
     }
   }
 
-  async #start({ clients, workers, memoryLow }: Plan): Promise<Kv<string>> {
+  async #start({ clients, workers, memoryLow, slowState }: Plan): Promise<Kv<string>> {
     const { cluster } = this;
     const probe = join(cluster.folder, "probe.cjs");
-    writeFileSync(probe, PROBE);
+    writeFileSync(probe, slowState ? PROBE + SLOW_STATE : PROBE);
     const mirrored = PREFIXES.slice(0, 1);
     for (const id of cluster.ids) cluster.configure(id, { workers, mirrored, requestTimeoutMs: 10_000 });
     await cluster.startAll(() => ({ env: { NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB} --require "${probe}"` } }));

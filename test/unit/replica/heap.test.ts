@@ -1,5 +1,6 @@
 /** When a replica considers its heap nearly full (protocol section 8, "Memory"). */
 import { expect, test } from "vitest";
+import { REQUEST_HEAP_BYTES } from "../../../protocol/ordering/packed-request.ts";
 import { Heap } from "../../../server/replica/heap.ts";
 import { ProcessMemory } from "../../../server/replica/process-memory.ts";
 
@@ -175,6 +176,33 @@ test("near the process's memory limit, a replica collects garbage and lowers its
   fake.garbage = 800;
   heap.passed(2 * MIB);
   expect([fake.garbage, heap.inFlightBytesMax, heap.unwrittenBytesMax]).toEqual([0, 4 * MIB, 4 * MIB]);
+});
+
+test.each([0, 350, 500, 700, 800])(
+  "with %i MiB of 1,000 in use, full buffers and caches do not end a replica",
+  (live) => {
+    const fake = new Fake();
+    const heap = new Heap(fake);
+    fake.live = live;
+    fake.collect();
+    const buffersBytes =
+      2 * heap.unwrittenBytesMax + 3 * heap.cacheBytesMax + heap.pendingRequestsMax * REQUEST_HEAP_BYTES;
+    fake.live += buffersBytes / MIB;
+    fake.collect();
+    fake.collect();
+    expect(guarded(heap, 0).ended).toBeNull();
+  },
+);
+
+test("the limits of buffers follow the keys between collections, and stay above zero in a full heap", () => {
+  const fake = new Fake();
+  const heap = new Heap(fake);
+  const limitWith = (keysMib: number): number => {
+    fake.live = keysMib;
+    guarded(heap, keysMib * MIB);
+    return heap.unwrittenBytesMax / MIB;
+  };
+  expect([0, 650, 900, 100].map(limitWith)).toEqual([125, 50, 125 / 16, 125]);
 });
 
 test("after bulk changes, a replica starts a background collection once garbage exceeds a quarter of the live heap", () => {

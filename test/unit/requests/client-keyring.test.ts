@@ -36,7 +36,12 @@ test("a replica's key cache keeps a connected client's keys, and evicts a discon
 test("a replica's key cache keeps fewer clients in a small heap", () => {
   const crypto: Crypto = { ...nodeCrypto, agree: () => new Uint8Array(32).fill(1) };
   const mine = { boxSecret: new Uint8Array(32) };
-  const keyring = new ClientKeyring({ crypto, cluster: crypto.sha256(Uint8Array.of(1)), mine, bytesMax: 20_000 });
+  const keyring = new ClientKeyring({
+    crypto,
+    cluster: crypto.sha256(Uint8Array.of(1)),
+    mine,
+    cacheLimit: { cacheBytesMax: 20_000 },
+  });
   const clients = Array.from({ length: 20 }, (_, at) => {
     const keys = new Uint8Array(64).fill(at);
     const client = clientIdOf(crypto, publicKeysFrom(keys));

@@ -18,7 +18,7 @@ class Disk extends Map<string, Uint8Array> {
 
 function setUp(cacheBytesMax?: number) {
   const disk = new Disk();
-  const state = new ReplicatedState(disk, cacheBytesMax);
+  const state = new ReplicatedState(disk, { cacheBytesMax });
   const flush = (): void => {
     for (const [key, value] of state.takeGroup()) {
       if (value) disk.set(key, new Uint8Array(value));
@@ -74,7 +74,7 @@ describe("the in-memory layer over the state store (ReplicatedState)", () => {
 
 describe("the value cache", () => {
   test("keeps recently used values and stays within its byte limit", () => {
-    const cache = new ValueCache(20_000);
+    const cache = new ValueCache(() => 20_000);
     cache.set("used", bytesOf("x"));
     for (let index = 0; index < 1000; index++) {
       cache.set(`${index}`, new Uint8Array(100));
@@ -87,8 +87,18 @@ describe("the value cache", () => {
     expect(latin1(cache.get("used") ?? new Uint8Array(0))).toBe("x");
   });
 
+  test("shrinks when its limit falls", () => {
+    let bytesMax = 1_000_000;
+    const cache = new ValueCache(() => bytesMax);
+    for (let index = 0; index < 1000; index++) cache.set(`${index}`, new Uint8Array(100));
+    expect(cache.get("0")).toBeDefined();
+    bytesMax = 2_000;
+    for (let index = 0; index < 10; index++) cache.set(`new ${index}`, new Uint8Array(100));
+    expect([cache.get("0"), cache.get("999")]).toEqual([undefined, undefined]);
+  });
+
   test("does not copy a large value again when reads alternate between the generations", () => {
-    const cache = new ValueCache(30_000);
+    const cache = new ValueCache(() => 30_000);
     for (const key of ["a", "b"]) cache.set(key, new Uint8Array(10_000));
     const first = cache.get("a");
     expect(cache.get("b")).toHaveLength(10_000);
@@ -96,14 +106,14 @@ describe("the value cache", () => {
   });
 
   test("does not cache an oversized value, and drops the value that it replaces", () => {
-    const cache = new ValueCache(2_000);
+    const cache = new ValueCache(() => 2_000);
     cache.set("a", bytesOf("small"));
     cache.set("a", new Uint8Array(1_500));
     expect(cache.get("a")).toBeUndefined();
   });
 
   test("updates a key on refresh only if it is already cached", () => {
-    const cache = new ValueCache(20_000);
+    const cache = new ValueCache(() => 20_000);
     cache.refresh("a", bytesOf("new"));
     expect(cache.get("a")).toBeUndefined();
     cache.set("a", bytesOf("old"));
