@@ -88,7 +88,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         json:
           '{"mode":"bft","n":4,"f":1,"quorum":3,"rotation":0,"reachable":4,"replicas":[{"replica":0,"name":"alice" or null,"signKey","reachable":true,"view":0,"regency":0,' +
           '"leader":0,"decided":12,"executed":12,"revision":"40","lag":0,"level":2,"levelNewest":2,"state":"voting","historyDigest":"…",' +
-          '"version":"0.2.0","commit":"1a2b3c4d","roundTrips":[{"to":1,"milliseconds":12.4}],' +
+          '"version":"…","commit":"1a2b3c4d","roundTrips":[{"to":1,"milliseconds":12.4}],' +
           '"recovery":null,"alarms":[],"checkpoints":{},"log":{},"disk":{},"history":null,"watches":0,"mirrored":[]}]}; the last eight fields are copied from /status,\n' +
           'if present. An unreachable replica is {"replica":1,"name","signKey","reachable":false,"state":"not running"}. Measured round\n' +
           'trips add "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +

@@ -26,7 +26,7 @@ export interface ClientRights {
   /** When the rights expire, in milliseconds since 1970. Null means never. */
   readonly expiresMs: number | null;
   /**
-   * What the client may do now. Only `Governance.clients` sets it, and not with replicas of release 0.3.0 or earlier.
+   * What the client may do now. Only `Governance.clients` sets it, and only if the replicas report it.
    */
   readonly effective?: EffectiveRights;
 }

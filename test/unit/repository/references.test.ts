@@ -13,14 +13,12 @@ test("every link, anchor, path, decision, protocol section and npm script cited 
   expect(brokenReferences(files)).toEqual([]);
 });
 
-/** Pages that may name a release. etcd-api.md names those of other projects; cli.md and client.md are generated. */
+/** Pages that may name a release. etcd-api.md names those of other projects. */
 const PAGES_WITH_RELEASES = [
   "docs/advisories.md",
   "docs/guides/etcd-api.md",
   "docs/operating/older-releases.md",
   "docs/operating/upgrading.md",
-  "docs/reference/cli.md",
-  "docs/reference/client.md",
 ];
 
 test("the manual names releases only in the changelog, the advisories and the upgrade pages", () => {
