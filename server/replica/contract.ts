@@ -34,6 +34,7 @@ export interface ReplicaParts {
         | "changedInBulk"
         | "inFlightBytesMax"
         | "unwrittenBytesMax"
+        | "batchCostMax"
         | "pendingRequestsMax"
         | "roomFor"
         | "cacheBytesMax"

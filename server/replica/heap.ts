@@ -144,6 +144,14 @@ export class Heap {
     return Math.min(this.#scaledBytes / 8, this.inFlightBytesMax);
   }
 
+  /**
+   * The limit for the batches that this replica proposes, because each is executed whole, however many changes are
+   * unwritten. A command's cost is about the size of its change in the heap.
+   */
+  get batchCostMax(): number {
+    return this.#scaledBytes / 16;
+  }
+
   /** The limit for requests waiting to be ordered. */
   get inFlightBytesMax(): number {
     return this.#process?.inFlightBytesMax ?? Number.POSITIVE_INFINITY;

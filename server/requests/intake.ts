@@ -55,6 +55,9 @@ const LOTS_MS = 1_000;
 /** Up to this size a request is not refused for lack of memory, so that large ones cannot crowd it out. */
 const SMALL_REQUEST_BYTES = 1_024;
 
+/** A request with more commands is screened only if the queue has room for it. */
+const SCREENED_COMMANDS_MAX = 64;
+
 const NO_ROOM = "the queue has no room for this client";
 const DRAINING = "this replica is shutting down";
 
@@ -291,6 +294,8 @@ export class Intake {
       this.#repeat(received, known);
       return;
     }
+    // Screening decodes every command, which must not be spent on a flood that has no room anyway.
+    if (request.commands.length > SCREENED_COMMANDS_MAX && this.#isCrowdedOut(received)) return;
     const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.screening.refusal(request);
     if (refusal !== null) {
       const send = (): null => this.#refusals.refuse(connection, request, refusal);
@@ -317,14 +322,20 @@ export class Intake {
       return;
     }
     if (request.kind !== "ordered" && !this.#takesRepeatable(received)) return;
-    const seen = glance(request.bytes);
-    // Check again: the queue may have filled during authentication, and the first check assumed a single command.
-    if (seen && !this.#room(connection, seen, sizeOf(request))) {
-      this.#refusals.adviseBusy(connection, request, NO_ROOM);
-      return;
-    }
+    if (this.#isCrowdedOut(received)) return;
     this.#counts.admitted++;
     this.#submit(received);
+  }
+
+  /**
+   * Answers BUSY if the request does not fit. The queue may have filled during authentication, and the first check
+   * assumed a single command.
+   */
+  #isCrowdedOut({ connection, request }: Received): boolean {
+    const seen = glance(request.bytes);
+    if (!seen || this.#room(connection, seen, sizeOf(request))) return false;
+    if (!this.#replica.core.queue.askedAgain(request)) this.#refusals.adviseBusy(connection, request, NO_ROOM);
+    return true;
   }
 
   /** Rate-limits a statement or a RESOLVE. Returns false if the request has already been answered. */

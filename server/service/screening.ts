@@ -1,6 +1,7 @@
 /** Judges a request by the executed state before it is ordered (protocol section 3). It changes nothing. */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
+import { recall } from "../../protocol/base/memo.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { reconfigures, statementDigest } from "../../protocol/ordering/administration.ts";
@@ -15,6 +16,9 @@ import type { SpaceRefusal } from "./space-reports.ts";
 import type { StateParts } from "./state-parts.ts";
 
 export type Refusal = SpaceRefusal | "NOT_PERMITTED";
+
+/** A shorter request is screened faster than its verdict is stored. */
+const REMEMBERED_BYTES_MIN = 1_024;
 
 export interface OrderedReply extends Answer {
   readonly request: Request;
@@ -38,6 +42,8 @@ type Parts = Pick<
 export class Screening {
   readonly #parts: Parts;
   readonly #applied: () => Position;
+  /** The queue asks for each waiting request on every tick, and an answer can take the decoding of all its commands. */
+  #refusals = { instance: -1, table: new WeakMap<Request, Refusal | null>() };
 
   constructor(parts: Parts, applied: () => Position) {
     this.#parts = parts;
@@ -94,6 +100,13 @@ export class Screening {
 
   /** Why execution would now refuse the whole request. Always null below level 7. */
   refusal(request: Request): Refusal | null {
+    if (request.bytes.length < REMEMBERED_BYTES_MIN) return this.#refusalNow(request);
+    const { instance } = this.#applied();
+    if (instance !== this.#refusals.instance) this.#refusals = { instance, table: new WeakMap() };
+    return recall(this.#refusals.table, request, (each) => this.#refusalNow(each));
+  }
+
+  #refusalNow(request: Request): Refusal | null {
     if (this.#parts.level.inForce < SINCE.requestRefusals || request.kind === "administer") return null;
     const rights = this.rightsAt(request.client, this.#applied().timestampMs);
     return rights === null ? "NOT_PERMITTED" : this.refusalWith(rights, request);

@@ -52,6 +52,9 @@ export function memtableBytes(replica: number): number {
 
 /** `write` yields to the event loop after this many changes, about a millisecond. A deletion counts as a quarter. */
 const SLICE_CHANGES = 256;
+/** After a long pass of the event loop, a slice takes this share of that time, or a flood would starve the writes. */
+const SLICE_OF_PASS = 1 / 4;
+const SLICE_MS_MAX = 64;
 const DELETION = 1 / 4;
 
 /** A compaction slice covers this fraction of the free space, and at most `SLICE_TABLES_MAX` tables. */
@@ -105,14 +108,15 @@ function add(batch: WriteBatch, key: Uint8Array, value: Uint8Array | null): void
 }
 
 async function addTo(batch: WriteBatch, changes: Iterable<PlainChange>): Promise<void> {
-  let slice = 0;
+  let left = SLICE_CHANGES;
   // An array pattern would run an iterator for each change (decision 075).
   for (const { 0: key, 1: value } of changes) {
     add(batch, key, value);
-    slice += value === null ? DELETION : 1;
-    if (slice < SLICE_CHANGES) continue;
-    slice = 0;
+    left -= value === null ? DELETION : 1;
+    if (left > 0) continue;
+    const yieldedMs = performance.now();
     await nextPass();
+    left = SLICE_CHANGES * Math.min(SLICE_MS_MAX, Math.max(1, SLICE_OF_PASS * (performance.now() - yieldedMs)));
   }
 }
 

@@ -16,6 +16,7 @@ export function stallingHeap(
     },
     cacheBytesMax: 1024 * 1024,
     inFlightBytesMax,
+    batchCostMax: Number.POSITIVE_INFINITY,
     pendingRequestsMax: Number.POSITIVE_INFINITY,
     roomFor: () => ({ freeBytes: Number.POSITIVE_INFINITY, allowanceBytes: 0 }),
     alarm: null,

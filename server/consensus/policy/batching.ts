@@ -45,7 +45,7 @@ const LINK_BOUND_WAIT_US = 2_000;
 interface BatchingContext
   extends Pick<
     CoreContext,
-    "options" | "requestTimeoutUs" | "priorityBytesMax" | "linkBytesPerSMin" | "foundingUpgrade"
+    "options" | "requestTimeoutUs" | "priorityBytesMax" | "linkBytesPerSMin" | "foundingUpgrade" | "batchCostMax"
   > {
   readonly view: Pick<View, "rotation" | "faultModel">;
 }
@@ -218,6 +218,7 @@ export class Batching {
     return this.#queue.take({
       requestsMax: this.#context.options.batchRequestsMax,
       bytesMax: Math.min(this.#context.options.batchBytesMax, BATCH_WINDOWS * windowBytes),
+      costMax: this.#context.batchCostMax?.(),
       sharedBytes:
         (this.distance.far || this.#linkBound) && Number.isFinite(windowBytes) ? SHARED_WINDOWS * windowBytes : 0,
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,

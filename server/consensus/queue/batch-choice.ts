@@ -122,7 +122,9 @@ export class BatchChoice {
     if (slots.length === 0) return [];
     slots.sort((a, b) => b.round - a.round || b.dueUs - a.dueUs);
     const lane = { credit: 0, next: () => slots.at(-1)?.entry, advance: () => slots.pop() };
-    const { taken, alone } = fillBatch([lane], size === "small" ? { ...limits, bytesMax: priority.bytesMax } : limits);
+    // The inclusion rule counts on the size of a batch of small requests, so nothing else may shorten it.
+    const ofSmall = { ...limits, bytesMax: priority.bytesMax, costMax: undefined };
+    const { taken, alone } = fillBatch([lane], size === "small" ? ofSmall : limits);
     if (alone) this.#alone = alone;
     for (const { queue } of taken) queue[LAST_SERVED[size]] = nowUs;
     return taken;

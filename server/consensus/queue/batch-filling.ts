@@ -2,7 +2,7 @@
  * Chooses the requests of the next batch, from all clients round-robin and by cost (protocol section 8).
  *
  * Invariants
- * 1. A batch holds at most `requestsMax` requests and `bytesMax` bytes, or one larger request.
+ * 1. A batch holds at most `requestsMax` requests, `bytesMax` bytes and `costMax`, or one larger request.
  * 2. A request that `standsAlone` never shares a batch.
  */
 
@@ -29,6 +29,8 @@ export interface Priority {
 export interface BatchLimits {
   readonly requestsMax: number;
   readonly bytesMax: number;
+  /** Bytes alone do not bound the memory that execution needs: a change takes 20 times the size of the shortest put. */
+  readonly costMax?: number | undefined;
   /** Minimum bytes to divide among the clients, if they can be served within a short instance. */
   readonly sharedBytes?: number;
   readonly overheadBytes: number;
@@ -46,15 +48,16 @@ interface Filled<L> {
 }
 
 export function fillBatch<L extends Lane<PendingRequest>>(lanes: readonly L[], limits: BatchLimits): Filled<L> {
-  const { requestsMax, bytesMax, overheadBytes } = limits;
+  const { requestsMax, bytesMax, costMax = Number.POSITIVE_INFINITY, overheadBytes } = limits;
   const taken: PendingRequest[] = [];
   let alone: PendingRequest | null = null;
   let bytes = 0;
+  let cost = 0;
   let statements = 0;
   const take = (entry: PendingRequest): boolean => {
     const size = entry.request.bytes.length + entry.envelope.length + overheadBytes;
     const first = taken[0];
-    if (first && (taken.length >= requestsMax || bytes + size > bytesMax)) return false;
+    if (first && (taken.length >= requestsMax || bytes + size > bytesMax || cost + entry.cost > costMax)) return false;
     if (first && standsAlone(first.request)) return false;
     if (first && standsAlone(entry.request)) {
       alone = entry;
@@ -62,6 +65,7 @@ export function fillBatch<L extends Lane<PendingRequest>>(lanes: readonly L[], l
     }
     if (entry.request.kind === "administer" && ++statements > BATCH_STATEMENTS_MAX) return false;
     bytes += size;
+    cost += entry.cost;
     taken.push(entry);
     return true;
   };

@@ -4,7 +4,7 @@
  * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `allowance`,
  *   `repeats`, `clocks`);
  * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `wakeMs`, `executedMs`,
- *   `viewAt` and `links`;
+ *   `viewAt`, `links` and `batchCostMax`;
  * - `debug`, which only writes to the log.
  */
 
@@ -35,6 +35,8 @@ export interface ContextOptions extends AgreementOptions {
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
   readonly links: () => LinkFacts | null;
+  /** The cost of a batch whose changes fit into this replica's heap. */
+  readonly batchCostMax?: (() => number | undefined) | undefined;
   readonly debug?: DebugLog;
 }
 
@@ -47,6 +49,7 @@ export class CoreContext extends AgreementContext {
   readonly debug: DebugLog;
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
+  readonly batchCostMax?: ContextOptions["batchCostMax"];
   /** T as configured, without its doublings. */
   readonly requestTimeoutUs: number;
   readonly linkBytesPerSMin: number;
@@ -77,6 +80,7 @@ export class CoreContext extends AgreementContext {
     this.wakeMs = options.wakeMs;
     this.wantsFirstBatch = options.wantsFirstBatch;
     this.executedMs = options.executedMs;
+    this.batchCostMax = options.batchCostMax;
     this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
     this.requestTimeoutUs = requestTimeoutMs * 1_000;
     this.priorityBytesMax = Math.min(batchBytesMax, (this.linkBytesPerSMin * this.requestTimeoutUs) / 1e6);

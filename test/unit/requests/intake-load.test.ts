@@ -91,9 +91,9 @@ class Client extends NewConnection implements ClientConnection {
     this.closed = reason;
   }
 
-  request(sequence: number, kind: RequestKind = "ordered"): Request {
+  request(sequence: number, kind: RequestKind = "ordered", count = 1): Request {
     const ids = { cluster: CLUSTER, client: this.client, session: 1, sequence };
-    const commands = [utf8("a command")];
+    const commands = new Array<Uint8Array>(count).fill(utf8("a command"));
     return decodeRequest(nodeCrypto, encodeRequest({ ...ids, ackedBelow: 1, kind, deadlineMs: 0, commands }));
   }
 
@@ -116,6 +116,8 @@ class Bench {
   readonly waiting = new Set<string>();
   readonly verifying: (() => void)[] = [];
   room = true;
+  costMax = Number.POSITIVE_INFINITY;
+  screened = 0;
   nowUs = 0;
   passes = 0;
   resultBytes = 10;
@@ -139,6 +141,13 @@ class Bench {
         self: 0,
         executor: {
           ...IDLE_EXECUTOR,
+          screening: {
+            ...IDLE_EXECUTOR.screening,
+            refusal: () => {
+              this.screened++;
+              return null;
+            },
+          },
           query: (request) => {
             this.read.push(request.client);
             return { result: new Uint8Array(this.resultBytes), revision: 1 };
@@ -154,9 +163,9 @@ class Bench {
           leads: false,
           queue: {
             ...EMPTY_QUEUE,
-            room: (_, source) => {
+            room: ({ cost }, source) => {
               this.asked.push(source);
-              return this.room;
+              return this.room && cost <= this.costMax;
             },
             askedAgain: ({ key }) => this.pending.has(key),
             find: () => (this.waiting.size > 0 ? ({ state: "waiting" } as PendingRequest) : undefined),
@@ -196,6 +205,18 @@ describe("a replica's request intake with a full request queue", () => {
     bench.receive(client, client.request(200));
     expect(client.replies).toHaveLength(BUSY_PER_CLIENT_MAX + 1);
     expect(bench.submitted).toEqual([]);
+  });
+
+  it("answers BUSY to a request of many commands without screening them, unless it is pending", () => {
+    const bench = new Bench();
+    const client = new Client(1);
+    bench.costMax = 100_000;
+    const pending = client.request(2, "ordered", 1_000);
+    bench.pending.add(pending.key);
+    for (const request of [client.request(1, "ordered", 1_000), pending]) bench.receive(client, request);
+    expect([client.replies.map(({ status }) => status), bench.screened]).toEqual([["BUSY"], 0]);
+    bench.receive(client, client.request(3, "ordered", 100));
+    expect([bench.submitted.length, bench.screened]).toEqual([1, 1]);
   });
 
   it("neither rejects nor resubmits a request that is already pending", () => {

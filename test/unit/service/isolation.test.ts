@@ -109,6 +109,15 @@ describe("low disk or memory reported by replicas", () => {
     expect(replica.executor.screening.settled(request({ sequence: 2 }))).toBe(true);
   });
 
+  test("settles a waiting request, although it was screened before", () => {
+    const replica = new Replica();
+    const waiting = request({ commands: [put("new", LARGE)] });
+    const { screening } = replica.executor;
+    expect([screening.settled(waiting), screening.settled(waiting)]).toEqual([false, false]);
+    replica.batch([report(0, 1, LOW_MEMORY), report(1, 1, LOW_MEMORY)]);
+    expect(screening.settled(waiting)).toBe(true);
+  });
+
   test("blocks attaching a lease when memory is low, and throttles large no-ops when disks are low", () => {
     const replica = new Replica();
     replica.run(ALICE, put("old"), grantLease(1));

@@ -173,6 +173,17 @@ describe("a replica's request queue", () => {
     expect(batches.filter((batch) => batch.includes(5_000))).toEqual([[5_000], [5_000]]);
   });
 
+  it.each([
+    [2.5, [2, 2, 1]],
+    [0.5, [1, 1, 1, 1, 1]],
+  ])("with a limit of %d times a request's cost, fills batches of %j requests", (times, lengths) => {
+    const queue = new RequestQueue();
+    for (let client = 0; client < 5; client++) queue.add(requestOf(client, 1, 5_000), ENVELOPE, 0, 1);
+    const batches: number[] = [];
+    while (queue.waiting > 0) batches.push(queue.take({ ...LIMITS, costMax: times * requestCost(5_000, 1) }).length);
+    expect(batches).toEqual(lengths);
+  });
+
   it("holds the leader to a deadline for a request that others forwarded only once this replica has forwarded it too", () => {
     const queue = new RequestQueue();
     queue.add(request(1), ENVELOPE, 0, 10);
