@@ -138,7 +138,7 @@ export class Driver {
         foundingUpgrade,
         debug: parts.logger.debug?.bind(parts.logger),
         links: () => this.#links,
-        batchCostMax: () => parts.heap?.batchCostMax,
+        batchCostMax: () => this.space.batchCostMax(parts.heap?.batchCostMax),
       },
       start,
       new RequestQueue({

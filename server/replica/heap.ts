@@ -146,7 +146,8 @@ export class Heap {
 
   /**
    * The limit for the batches that this replica proposes, because each is executed whole, however many changes are
-   * unwritten. A command's cost is about the size of its change in the heap.
+   * unwritten. A write's cost is about the size of its change in the heap. Execution itself bounds what a batch
+   * deletes.
    */
   get batchCostMax(): number {
     return this.#scaledBytes / 16;

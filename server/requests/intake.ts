@@ -295,7 +295,8 @@ export class Intake {
       return;
     }
     // Screening decodes every command, which must not be spent on a flood that has no room anyway.
-    if (request.commands.length > SCREENED_COMMANDS_MAX && this.#isCrowdedOut(received)) return;
+    const isHeavy = request.commands.length > SCREENED_COMMANDS_MAX;
+    if (isHeavy && !this.#replica.core.queue.askedAgain(request) && this.#isCrowdedOut(received)) return;
     const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.screening.refusal(request);
     if (refusal !== null) {
       const send = (): null => this.#refusals.refuse(connection, request, refusal);
@@ -334,7 +335,7 @@ export class Intake {
   #isCrowdedOut({ connection, request }: Received): boolean {
     const seen = glance(request.bytes);
     if (!seen || this.#room(connection, seen, sizeOf(request))) return false;
-    if (!this.#replica.core.queue.askedAgain(request)) this.#refusals.adviseBusy(connection, request, NO_ROOM);
+    this.#refusals.adviseBusy(connection, request, NO_ROOM);
     return true;
   }
 

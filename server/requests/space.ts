@@ -9,6 +9,9 @@ import type { DriverLogger } from "../ports/logger.ts";
 import type { Executor } from "../service/executor.ts";
 import type { SpaceRefusal } from "../service/space-reports.ts";
 
+/** The changes of such a batch fit into the reserve of the smallest heap. */
+const BATCH_COST_AT_LOW_MEMORY = 4 * 1024 * 1024;
+
 interface Parts {
   readonly executor: Pick<Executor, "screening" | "spaceReports">;
   readonly self: ReplicaId;
@@ -61,6 +64,11 @@ export class Space {
   /** The shortage that this replica measures locally. */
   get shortage(): Shortage {
     return (this.#diskLow || this.diskFull ? LOW_DISK : 0) | (this.#memoryLow ? LOW_MEMORY : 0);
+  }
+
+  /** `own` is what this replica's heap allows. Members that are low on memory may have much smaller heaps. */
+  batchCostMax(own = Number.POSITIVE_INFINITY): number {
+    return this.#executor.spaceReports.isShort(LOW_MEMORY) ? Math.min(own, BATCH_COST_AT_LOW_MEMORY) : own;
   }
 
   get refusesSome(): boolean {

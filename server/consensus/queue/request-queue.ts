@@ -72,6 +72,7 @@ export class RequestQueue {
     quotas: this.#quotas,
     debts: this.#debts,
     unseen: this.#unseen,
+    unexecuted: () => this.#byKey.size - this.#arrivals.size + this.#decidedUnseen.size,
   });
   readonly #shares = new Shares();
   readonly #choice = new BatchChoice(this.#clients, this.#admission, this.#shares);

@@ -28,7 +28,7 @@ export interface Wanted {
   readonly lone?: boolean;
   /** Pending bytes that fit in memory. An account's first may go up to twice this limit. */
   readonly bytesMax?: number | undefined;
-  /** Pending requests that fit in the heap. Assured ones may exceed this. */
+  /** Requests that fit in the heap, including decided ones that wait for execution. Assured ones may exceed this. */
   readonly countMax?: number | undefined;
 }
 
@@ -47,6 +47,8 @@ interface Parts {
   readonly quotas: Quotas;
   readonly debts: { owes(account: Digest): boolean };
   readonly unseen: { readonly bytes: number };
+  /** The number of requests that are decided, but not executed. */
+  unexecuted(): number;
 }
 
 export class Room {
@@ -66,7 +68,7 @@ export class Room {
     const bytesMax = (wanted.bytesMax ?? Infinity) * (assured || own.count === 0 ? 2 : 1);
     const inMemory = quotas.sentBytes + unseen.bytes + wanted.bytes <= bytesMax;
     if (!inMemory && !(assured && quotas.clients < MEMORY_CLIENTS_ASSURED)) return "crowded";
-    if (!assured && quotas.sentCount >= (wanted.countMax ?? Infinity)) return "crowded";
+    if (!assured && quotas.sentCount + this.#parts.unexecuted() >= (wanted.countMax ?? Infinity)) return "crowded";
     // Ordinary requests stop at the plain totals, so the doubled ones leave room for assured requests (invariant 1).
     if (!quotas.fits(source, wanted.bytes, own, assured ? 2 : 1)) return "crowded";
     // RESOLVEs and statements are never shed: under overload, clients and administrators still depend on them.

@@ -35,8 +35,8 @@ export interface ContextOptions extends AgreementOptions {
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
   readonly links: () => LinkFacts | null;
-  /** The cost of a batch whose changes fit into this replica's heap. */
-  readonly batchCostMax?: (() => number | undefined) | undefined;
+  /** The cost of a batch whose changes fit into the heap. */
+  readonly batchCostMax?: (() => number) | undefined;
   readonly debug?: DebugLog;
 }
 

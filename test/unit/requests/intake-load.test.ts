@@ -207,16 +207,18 @@ describe("a replica's request intake with a full request queue", () => {
     expect(bench.submitted).toEqual([]);
   });
 
-  it("answers BUSY to a request of many commands without screening them, unless it is pending", () => {
+  it("answers BUSY to a request of many commands without screening them, but takes a signed copy of a pending one", () => {
     const bench = new Bench();
     const client = new Client(1);
     bench.costMax = 100_000;
     const pending = client.request(2, "ordered", 1_000);
     bench.pending.add(pending.key);
-    for (const request of [client.request(1, "ordered", 1_000), pending]) bench.receive(client, request);
+    bench.receive(client, client.request(1, "ordered", 1_000));
     expect([client.replies.map(({ status }) => status), bench.screened]).toEqual([["BUSY"], 0]);
+    bench.receive(client, pending, true);
+    for (const verified of bench.verifying.splice(0)) verified();
     bench.receive(client, client.request(3, "ordered", 100));
-    expect([bench.submitted.length, bench.screened]).toEqual([1, 1]);
+    expect(bench.submitted.map(({ sequence }) => sequence)).toEqual([2, 3]);
   });
 
   it("neither rejects nor resubmits a request that is already pending", () => {

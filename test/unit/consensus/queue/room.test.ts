@@ -122,3 +122,15 @@ it("a queue with as many requests as the heap has room for admits only assured o
     queue.room({ client: clientOf(client), bytes: 100, cost: 1_024, lot: 0, countMax }, "reserved");
   expect([fits(1, 11), fits(1, 10), fits(VICTIM, 10)]).toEqual([true, false, true]);
 });
+
+it("counts decided requests against the heap's limit until they are executed", () => {
+  const queue = new RequestQueue();
+  const requests = [1, 2, 3, 4].map((sequence) => requestOf(1, sequence, 100));
+  for (const request of requests.slice(0, 3)) queue.add(request, new Uint8Array(10), 0, 1, "reserved");
+  queue.decided(requests.slice(1), 2);
+  const fits = (countMax: number): boolean =>
+    queue.room({ client: clientOf(1), bytes: 100, cost: 1_024, lot: 0, countMax }, "reserved");
+  expect([fits(5), fits(4)]).toEqual([true, false]);
+  queue.executed({ requests: requests.slice(1), costs: new Map(), timestampMs: 0 }, 3);
+  expect([fits(2), fits(1)]).toEqual([true, false]);
+});
