@@ -153,7 +153,7 @@ export class Intake {
     }
     const size = { bytes: bytes.length, cost: requestCost(bytes.length, 1) };
     // A request with an unreadable header goes on to the stage, which rejects it as malformed.
-    const room = seen === null || this.#room(connection, seen, size);
+    const room = seen === null || this.#room(connection, seen, size) || this.#replacesBarred(bytes);
     this.bodies.entersStage(connection, bytes);
     if (room && this.#stage.submit(connection, envelope, bytes)) return;
     this.bodies.leavesStage(connection, bytes);
@@ -167,6 +167,11 @@ export class Intake {
     const rejection = isRejection(request) ? request : this.#foreign(connection, request);
     if (rejection) this.#reject(connection, rejection);
     else if (!isRejection(request)) this.#withoutRoom(connection, request);
+  }
+
+  /** A signed copy takes the place of its barred request, so it needs no room of its own. */
+  #replacesBarred(bytes: Uint8Array): boolean {
+    return this.#replica.core.queue.find(requestKey(bytes))?.state === "barred";
   }
 
   /** Handles one REPEAT frame. Answers "missing" if the client must resend the full request. */

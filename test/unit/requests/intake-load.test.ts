@@ -110,6 +110,7 @@ class Bench {
   readonly counting = new CountingCrypto();
   readonly submitted: Request[] = [];
   readonly pending = new Set<string>();
+  readonly barred = new Set<string>();
   readonly asked: Source[] = [];
   readonly read: string[] = [];
   /** The accounts that have a waiting request. */
@@ -168,7 +169,10 @@ class Bench {
               return this.room && cost <= this.costMax;
             },
             askedAgain: ({ key }) => this.pending.has(key),
-            find: () => (this.waiting.size > 0 ? ({ state: "waiting" } as PendingRequest) : undefined),
+            find: (key) => {
+              if (this.barred.has(key)) return { state: "barred" } as PendingRequest;
+              return this.waiting.size > 0 ? ({ state: "waiting" } as PendingRequest) : undefined;
+            },
             eligibleOf: (account) => Number(this.waiting.has(account)),
           },
         },
@@ -219,6 +223,17 @@ describe("a replica's request intake with a full request queue", () => {
     for (const verified of bench.verifying.splice(0)) verified();
     bench.receive(client, client.request(3, "ordered", 100));
     expect(bench.submitted.map(({ sequence }) => sequence)).toEqual([2, 3]);
+  });
+
+  it("takes the signed copy of a barred request", () => {
+    const bench = new Bench();
+    const client = new Client(1);
+    const request = client.request(1);
+    bench.room = false;
+    for (const keys of [bench.pending, bench.barred]) keys.add(request.key);
+    bench.receive(client, request, true);
+    for (const verified of bench.verifying.splice(0)) verified();
+    expect(bench.submitted).toHaveLength(1);
   });
 
   it("neither rejects nor resubmits a request that is already pending", () => {
