@@ -17,6 +17,8 @@ const STEP: Sample = { heap: MIB / 2, buffers: 8 * MIB };
  * Bounded structures may take this much: in the heap the reserve that a replica leaves them, outside it their limits.
  */
 const ALLOWED: Sample = { heap: 32 * MIB, buffers: 512 * MIB };
+/** Unwritten changes and the requests behind them may take half of the heap, as far as that is free below its halt. */
+const WRITES_ALLOWED = { heap: 96 * MIB, below: 160 * MIB };
 /** The first window includes the time in which the queues fill. */
 const WINDOWS_MIN = 3;
 const WINDOWS_MAX = 60;
@@ -28,10 +30,10 @@ export function lowest(samples: readonly Sample[]): Sample {
 }
 
 /**
- * `windows` begins with the state before the load. "rising" asks for another window. A load that `addsWatches` and
- * ends none may take the heap that they are allowed, but must still become flat.
+ * `windows` begins with the state before the load. "rising" asks for another window. A load that `adds` watches and
+ * ends none, or unwritten changes, may take the heap that they are allowed, but must still become flat.
  */
-export function judgeGrowth(windows: readonly Sample[], addsWatches = false): "flat" | "rising" | "leak" {
+export function judgeGrowth(windows: readonly Sample[], adds?: "watches" | "changes"): "flat" | "rising" | "leak" {
   if (windows.length <= WINDOWS_MIN) return "rising";
   const [first, last] = [windows[0], windows.at(-1)] as [Sample, Sample];
   const rose = (kind: keyof Sample, back: number): boolean =>
@@ -39,8 +41,10 @@ export function judgeGrowth(windows: readonly Sample[], addsWatches = false): "f
   const rising = KINDS.filter((kind) => rose(kind, 2));
   if (rising.length === 0) return "flat";
   const isSteady = windows.length > 2 * WINDOWS_MIN;
-  const bounded = rising.filter((kind) => kind !== "heap" || !addsWatches);
-  const exceeds = bounded.some((kind) => rose(kind, 1) && last[kind] - first[kind] > ALLOWED[kind]);
+  const bounded = rising.filter((kind) => kind !== "heap" || adds !== "watches");
+  const forWrites = adds === "changes" ? Math.min(WRITES_ALLOWED.heap, WRITES_ALLOWED.below - first.heap) : 0;
+  const allowed: Sample = { ...ALLOWED, heap: Math.max(ALLOWED.heap, forWrites) };
+  const exceeds = bounded.some((kind) => rose(kind, 1) && last[kind] - first[kind] > allowed[kind]);
   return (isSteady && exceeds) || windows.length > WINDOWS_MAX ? "leak" : "rising";
 }
 

@@ -62,6 +62,21 @@ function commands(setting: Setting, kind: RequestKind, types: readonly string[],
   };
 }
 
+/** Most writes that are drawn from the schema fail their conditions. Each of these makes a change. */
+function puts({ random }: Setting): Drawn {
+  const count = random.pick(COUNTS);
+  const [prefix, value] = [random.pick(PREFIXES), new Uint8Array(random.pick([0, 100]))];
+  const commands = Array.from({ length: count }, (_, at) =>
+    encodeStoreCommand({
+      type: "put",
+      key: Buffer.from(keyOf(prefix, at % WRITTEN_KEYS, 12)),
+      value,
+      ifRevision: null,
+    }),
+  );
+  return { label: `${count} of ${value.length} bytes`, message: () => ({ kind: "ordered", commands }) };
+}
+
 function notes({ random, revision }: Setting): Drawn {
   const kind = random.pick(["keys", "changes", "tree"] as const);
   const [prefix, length] = [random.pick(PREFIXES), random.pick([12, 4_000])];
@@ -111,6 +126,7 @@ const DRAW = {
   overwrites: (setting) => commands(setting, "ordered", WRITES, COUNTS),
   commands: (setting) => commands(setting, setting.random.pick(["ordered", "unordered"]), OTHERS, COUNTS),
   sessions: (setting) => commands(setting, setting.random.pick(["ordered", "unordered"]), ["get", "watch"], [1]),
+  puts,
   resolves,
   notes,
   governance,
@@ -118,7 +134,7 @@ const DRAW = {
 } satisfies Record<string, (setting: Setting) => Drawn>;
 export type Subject = keyof typeof DRAW;
 
-/** One round. Reads, watches and overwrites have the most shapes, so they come up more often. */
+/** One round. Reads and watches have the most shapes, so they come up more often. */
 export const SUBJECTS: readonly Subject[] = [
   ...(Object.keys(DRAW) as Subject[]),
   "reads",

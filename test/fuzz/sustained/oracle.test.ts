@@ -20,6 +20,15 @@ test.each([
   expect(judgeGrowth(heapsMib.map((heap) => ({ heap: heap * MIB, buffers: 0 })))).toBe(verdict);
 });
 
+test.each([
+  ["rising", [20, 26, 32, 38, 44, 50, 56]],
+  ["leak", [20, 40, 60, 80, 100, 110, 120]],
+  ["leak", [125, 131, 137, 143, 149, 155, 161]],
+])("the oracle for sustained load judges a heap under writes as %s (case %#)", (verdict, heapsMib) => {
+  const windows = heapsMib.map((heap) => ({ heap: heap * MIB, buffers: 0 }));
+  expect(judgeGrowth(windows, "changes")).toBe(verdict);
+});
+
 test("the oracle for sustained load draws a well-formed command of every type from the schema", () => {
   const random = seeded(1);
   const types = new Set<string>();

@@ -104,7 +104,7 @@ async function sustain(
       while (samples.length < WINDOW_SAMPLES) samples.push(await sleep(SAMPLE_PAUSE_MS).then(() => target.sample()));
       for (const [replica, windows] of histories.entries())
         windows.push(lowest(samples.map((each) => each[replica] as Sample)));
-      const verdicts = histories.map((each) => judgeGrowth(each, load.subject === "watches" && !load.reusesNumbers));
+      const verdicts = histories.map((each) => judgeGrowth(each, addedBy(load)));
       if (verdicts.includes("leak")) return outcome("memory keeps growing", verdicts.indexOf("leak"));
       if (!verdicts.includes("rising")) return outcome(null);
     }
@@ -114,6 +114,11 @@ async function sustain(
     stop.abort();
     await Promise.all(running);
   }
+}
+
+function addedBy({ subject, reusesNumbers }: Load): "watches" | "changes" | undefined {
+  if (subject === "watches") return reusesNumbers ? undefined : "watches";
+  return subject === "puts" || subject === "overwrites" ? "changes" : undefined;
 }
 
 async function overwrite(kv: Kv<string>, signal: AbortSignal): Promise<void> {

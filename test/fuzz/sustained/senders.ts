@@ -1,5 +1,5 @@
 /** Keeps up one load on a cluster: each answer is followed by a new request, so that no queue drains. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextPass, setTimeout as sleep } from "node:timers/promises";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
@@ -85,6 +85,8 @@ async function send({ load, count, signal }: Sending, identity: Identity, wires:
       if (performance.now() - startMs > ROUND_MS / load.sessions) break;
     }
     await sleep(1);
+    // Node.js 20 runs timers for as long as one is due, so busy sessions would keep this process from all input.
+    await nextPass();
     // A gateway closes a connection with too many sealed requests, but answers each of them.
     if (load.window > 2 && performance.now() - heardMs > SILENCE_MS) [answered, heardMs] = [sent, performance.now()];
   }
