@@ -134,7 +134,7 @@ const DRAW = {
 } satisfies Record<string, (setting: Setting) => Drawn>;
 export type Subject = keyof typeof DRAW;
 
-/** One round. Reads and watches have the most shapes, so they come up more often. */
+/** One round. Reads, watches and overwrites have the most shapes, so they come up more often. */
 export const SUBJECTS: readonly Subject[] = [
   ...(Object.keys(DRAW) as Subject[]),
   "reads",
