@@ -266,6 +266,8 @@ export const encodeStoreResult = (result: StoreResult): Uint8Array => {
     case "counted":
     case "entryAt":
     case "leases":
+    case "changes":
+    case "stampedChanges":
       return encodePage(storeResultSchema.wire(result));
     default:
       return encode(storeResultSchema, result);

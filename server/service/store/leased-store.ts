@@ -60,7 +60,7 @@ export class LeasedStore implements Store {
       const before = this.#keys.size === 0 ? "" : (moved?.get(key) ?? this.#store.find(key)?.lease ?? "");
       const after = value === null ? "" : lease;
       if (before === after) continue;
-      moved?.set(key, after);
+      if (value !== null) moved?.set(key, after);
       if (before !== "") this.#remove(before, key);
       // The index shares the store's strings. For a new key, the store will keep this very string.
       if (after !== "") this.#add(after, this.#store.intern?.(key) ?? key);

@@ -76,7 +76,7 @@ const EFFORT = {
   /** Any command beyond `FREE_COMMANDS`. */
   command: 32,
 } as const;
-const SHORT_KEY_BYTES = 256;
+const SHORT_KEY_BYTES = 64;
 /** The most commands that the SDK sends in one request. */
 const FREE_COMMANDS = 1_024;
 

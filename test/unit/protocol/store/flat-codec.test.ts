@@ -115,18 +115,21 @@ describe("the flat codec", () => {
     expect(() => store.decodeStoreResult(write(max + 1))).toThrow("SHAPE_");
   });
 
-  it.each(["page", "pageAt", "stampedPageAt"])("writes a %s with the bytes of cbor-x", (type) => {
+  const LISTS = ["page", "pageAt", "stampedPageAt", "changes", "stampedChanges"];
+  it.each(LISTS)("writes the result %s with the bytes of cbor-x", (type) => {
     const entry = fc.record({
       key: bytes,
       value: fc.option(bytes),
       ...revisions,
+      revision: number,
       lease: bytes,
       timeMs: number,
       writer: bytes,
     });
     const entries = fc.array(entry, { maxLength: 30, size: "max" });
+    const ofPages = { revision: number, more: fc.boolean(), next: fc.option(bytes), entries };
     fc.assert(
-      fc.property(variant(type, { revision: number, more: fc.boolean(), next: fc.option(bytes), entries }), (page) => {
+      fc.property(variant(type, { ...ofPages, after: number, upTo: number, changes: entries }), (page) => {
         expect(hex(store.encodeStoreResult(page as never))).toBe(hex(encode(store.storeResultSchema, page as never)));
       }),
     );

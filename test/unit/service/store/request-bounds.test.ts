@@ -5,6 +5,7 @@ import { bytesOf } from "../../../../protocol/base/bytes.ts";
 import {
   CLIENT_RECORDS_MAX,
   LIGHT_RECORDS_MAX,
+  RANGE_DELETED_BYTES_MAX,
   RANGE_DELETED_KEYS_MAX,
   REQUEST_COMMANDS_MAX,
   TXN_LIST_MAX,
@@ -61,6 +62,16 @@ describe("the effort of a request", () => {
     expect(runsOf(cluster, commands)).toEqual(["txn 2", "BUSY 3", "written 1"]);
     expect(runsOf(cluster, [COMPARES_ALL])).toEqual(["txn 1"]);
     expect(runsOf(filled(LEVEL_10, 10_000), commands)).toEqual(["txn 5", "written 1"]);
+  });
+
+  test.each([
+    [64, 1],
+    [256, 2],
+  ])("counts the length of deleted keys of %i bytes, but fits the largest deletion", (length, fitting) => {
+    const commands = fitting + 1;
+    const keys = (commands * RANGE_DELETED_BYTES_MAX) / length;
+    const long = filled(LEVEL_11, keys, (at) => `k/${at}`.padEnd(length, "."));
+    expect(runsOf(long, copies(commands, deleteRange("k/", "k0")))).toEqual([`deletedRange ${fitting}`, "BUSY 1"]);
   });
 
   test("spares only as many puts as the SDK sends", () => {
