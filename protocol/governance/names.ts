@@ -34,7 +34,8 @@ export function isPartyName(text: string): boolean {
 }
 
 export function partyOf(name: string): string {
-  return name.split("/")[0] as string;
+  const end = name.indexOf("/");
+  return end < 0 ? name : name.slice(0, end);
 }
 
 /**

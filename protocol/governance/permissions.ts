@@ -6,7 +6,7 @@
  * of its party.
  */
 import type { Rights } from "../ordering/grants.ts";
-import { canonicalPrefixes, commonPrefixes } from "../store/key-ranges.ts";
+import { canonicalPrefixes, commonPrefixes, overlapsPrefix } from "../store/key-ranges.ts";
 import { partyOf } from "./names.ts";
 
 export interface Succession {
@@ -40,7 +40,7 @@ export function partiesNamed(names: readonly string[]): string[] {
 }
 
 export function partyNamed(parties: readonly string[], name: string | null): string | null {
-  return name === null ? null : (parties.find((party) => party === partyOf(name)) ?? null);
+  return name === null ? null : (parties[parties.indexOf(partyOf(name))] ?? null);
 }
 
 /** The party that owns what a client with this name has written: its own or, if that was removed, the successor. */
@@ -77,6 +77,21 @@ export function permissionsOf(sources: PermissionSources, client: string): Permi
   if (shared.length === 0) return { party, isMain, rights: grant };
   const withShared = (own: readonly string[]): string[] => canonicalPrefixes([...own, ...shared]);
   return { party, isMain, rights: { read: withShared(grant.read), write: withShared(grant.write) } };
+}
+
+/**
+ * Whether `permissionsOf` gives any rights. Its cost does not multiply a party's clients by their parent's prefixes.
+ */
+export function hasRights(sources: PermissionSources, client: string): boolean {
+  const grant = sources.grantOf(client);
+  const parent = sources.parentOf(client);
+  if (grant === null || parent === null) return grant !== null;
+  const party = partyLedBy(sources, parent);
+  const limit = sources.grantOf(parent);
+  if (party === null || limit === null || party !== partyNamed(sources.parties, sources.nameOf(client))) return false;
+  const overlap = (own: readonly string[], above: readonly string[]): boolean =>
+    own.some((prefix) => overlapsPrefix(above, prefix) || overlapsPrefix(sources.sharedPrefixes, prefix));
+  return overlap(grant.read, limit.read) || overlap(grant.write, limit.write);
 }
 
 function common(a: Rights, b: Rights): Rights | null {

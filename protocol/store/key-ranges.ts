@@ -71,6 +71,12 @@ export function prefixOf(prefixes: readonly string[], key: string): string | nul
   return candidate !== null && key.startsWith(candidate) ? candidate : null;
 }
 
+/** Whether the canonical prefixes cover any key under `prefix`. */
+export function overlapsPrefix(prefixes: readonly string[], prefix: string): boolean {
+  if (prefixOf(prefixes, prefix) !== null) return true;
+  return prefixes[countBefore(prefixes, (each) => each < prefix)]?.startsWith(prefix) ?? false;
+}
+
 /** The canonical prefixes of the keys that both canonical lists cover. */
 export function commonPrefixes(a: readonly string[], b: readonly string[]): string[] {
   const within = (inner: readonly string[], outer: readonly string[]): string[] =>

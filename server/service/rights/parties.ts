@@ -17,6 +17,7 @@ import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts
 import { consentBytes } from "../../../protocol/governance/added-clients.ts";
 import { encodeNaming, isName, NAME_RULE, shownName } from "../../../protocol/governance/names.ts";
 import {
+  hasRights,
   type PermissionSources,
   partiesNamed,
   partyLedBy,
@@ -111,7 +112,9 @@ export class Parties implements PartyClients {
   }
 
   managesClients(party: string): boolean {
-    return recall(this.#current().managing, party, () => this.managedBy(party).length > 0);
+    return recall(this.#current().managing, party, () =>
+      this.#names.keysOf(party).some((client) => this.isManaged(client)),
+    );
   }
 
   /** Every permission check starts here. Returns the same object while the rights are unchanged. */
@@ -153,11 +156,12 @@ export class Parties implements PartyClients {
     };
     const party = this.partyLedBy(caller);
     const ends = [client, this.accountOf(client)].map((id) => this.#grants.expiryOf(id)).filter((ms) => ms > 0);
+    const sources = this.#sourcesAt(timestampMs);
     const clients = (party === null ? [] : this.#clientsOf(party)).slice(0, PARTY_NAMES_MAX).map((id) => ({
       id: bytesOf(id),
       name: this.nameOf(id) ?? "",
       parent: parentOf(id),
-      hasRights: this.rightsOf(id, timestampMs) !== null,
+      hasRights: hasRights(sources, id),
     }));
     return {
       name: this.nameOf(client) ?? "",

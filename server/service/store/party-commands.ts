@@ -1,11 +1,10 @@
 /**
  * Executes `whoami`, `rules`, `succession`, `inheritance`, `addClient` and `revokeClient` (docs/internals/rules.md).
  */
-import { countBefore } from "../../../protocol/base/binary-search.ts";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { type StoredRule, weightOf } from "../../../protocol/governance/rules.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
-import { canonicalPrefixes, prefixOf } from "../../../protocol/store/key-ranges.ts";
+import { canonicalPrefixes, overlapsPrefix } from "../../../protocol/store/key-ranges.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { Caller, PartyClients, RulesReport } from "../rights/party-contract.ts";
 import type { Guard } from "./guard.ts";
@@ -71,13 +70,11 @@ export class PartyCommands {
     const { rules, isActive } = this.#guard.policy;
     work.report(standing.read.length + standing.write.length + standing.clients.length + rules.length);
     const own = canonicalPrefixes([...standing.read, ...standing.write].map(latin1));
-    const concerns = ({ prefix }: StoredRule): boolean =>
-      prefixOf(own, prefix) !== null || (own[countBefore(own, (each) => each < prefix)]?.startsWith(prefix) ?? false);
     return {
       type: "whoami",
       ...standing,
       usage: this.#usageOf(clients.partyOf(caller.client)),
-      rules: rules.filter(concerns).map(wireRule),
+      rules: rules.filter(({ prefix }) => overlapsPrefix(own, prefix)).map(wireRule),
       hasPolicy: isActive,
       parties: [...clients.parties],
     };
