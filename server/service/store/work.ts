@@ -22,6 +22,8 @@ import {
   COMMAND_COST,
   ENTRY_COST,
   KEY_COST,
+  RANGE_DELETED_BYTES_MAX,
+  RANGE_DELETED_KEYS_MAX,
   READ_BYTES_PER_COST,
   REQUEST_COMMANDS_MAX,
   REQUEST_EFFORT_MAX,
@@ -71,7 +73,10 @@ const EFFORT = {
   comparedByte: 1 / 1_024,
   copiedByte: 1 / 128,
   keyByte: 1 / 64,
-  /** Further effort for a byte of a deleted key beyond `SHORT_KEY_BYTES`, which each search of an index compares. */
+  /**
+   * Further effort for a byte of a deleted key beyond `SHORT_KEY_BYTES`, which each search of an index compares. It
+   * counts from the next command on, so that the largest deletion fits with keys of any lengths.
+   */
   longKeyByte: 1 / 16,
   /** Any command beyond `FREE_COMMANDS`. */
   command: 32,
@@ -81,6 +86,10 @@ const SHORT_KEY_BYTES = 64;
 const FREE_COMMANDS = 1_024;
 
 assert(REQUEST_COMMANDS_MAX * EFFORT.command <= REQUEST_EFFORT_MAX, "a request of puts is never cut short");
+assert(
+  RANGE_DELETED_KEYS_MAX * (1 + DELETION_KEYS) + RANGE_DELETED_BYTES_MAX * EFFORT.keyByte < REQUEST_EFFORT_MAX,
+  "the largest deletion fits into a request",
+);
 
 interface Amounts {
   /** Keys that were examined in ranges. A deleted key counts as `DELETION_KEYS` more keys. */
@@ -107,10 +116,12 @@ interface Batch {
 
 interface RequestAmounts {
   effort: number;
+  /** Effort of the current command that only later ones must allow for. */
+  owed: number;
   commands: number;
 }
 
-const newRequest = (): RequestAmounts => ({ effort: 0, commands: 0 });
+const newRequest = (): RequestAmounts => ({ effort: 0, owed: 0, commands: 0 });
 const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0, effort: 0 });
 
 /** Creates a work counter per command, and reports the last command's cost. */
@@ -149,6 +160,8 @@ export class WorkMeter {
   takesCommand(command: Uint8Array, countsNoWork: (command: Uint8Array) => boolean): boolean {
     const request = this.#request;
     if (request === null) return true;
+    request.effort += request.owed;
+    request.owed = 0;
     const isFree = ++request.commands <= FREE_COMMANDS;
     if (!isFree) request.effort += EFFORT.command;
     return request.effort <= REQUEST_EFFORT_MAX || (isFree && countsNoWork(command));
@@ -320,7 +333,8 @@ export class Work {
 
   remove({ length }: string): void {
     this.#useKeys(this.#deletionKeys);
-    this.#spend(length * EFFORT.keyByte + Math.max(0, length - SHORT_KEY_BYTES) * EFFORT.longKeyByte);
+    if (length > SHORT_KEY_BYTES) this.#owe((length - SHORT_KEY_BYTES) * EFFORT.longKeyByte);
+    this.#spend(length * EFFORT.keyByte);
     this.#cost += COMMAND_COST;
   }
 
@@ -370,6 +384,13 @@ export class Work {
     this.#left.effort -= effort;
     this.#spendInRequest(effort);
     if (this.#used.effort > this.#left.effort && this.#exceeds("effort", 0)) this.#refuse("effort", 0);
+  }
+
+  #owe(effort: number): void {
+    if (this.#request === null) return;
+    this.#used.effort += effort;
+    this.#left.effort -= effort;
+    this.#request.owed += effort;
   }
 
   #spendInRequest(effort: number): void {

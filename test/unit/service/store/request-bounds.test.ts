@@ -74,6 +74,17 @@ describe("the effort of a request", () => {
     expect(runsOf(long, copies(commands, deleteRange("k/", "k0")))).toEqual([`deletedRange ${fitting}`, "BUSY 1"]);
   });
 
+  test.each([
+    [5, 256],
+    [20, 1_024],
+    [80, 4_096],
+  ])("fits the largest deletion if every %ith key has %i bytes", (every, length) => {
+    const keyOf = (at: number) => `k/${String(at).padStart(5, "0")}`.padEnd(at % every === 1 ? length : 12, ".");
+    const mixed = filled(LEVEL_11, RANGE_DELETED_KEYS_MAX + 1, keyOf);
+    const reply = mixed.one(mixed.requestBy("alice", deleteRange("k/", "k0")), mixed.nowMs);
+    expect(resultsIn(reply)).toMatchObject([{ type: "deletedRange", deleted: RANGE_DELETED_KEYS_MAX }]);
+  });
+
   test("spares only as many puts as the SDK sends", () => {
     const commands = [...copies(3, COMPARES_ALL), ...copies(2_000, put("other", "1"))];
     expect(runsOf(cluster, commands)).toEqual(["txn 2", "BUSY 1", "written 1021", "BUSY 979"]);
