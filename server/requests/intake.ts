@@ -153,11 +153,13 @@ export class Intake {
     }
     const size = { bytes: bytes.length, cost: requestCost(bytes.length, 1) };
     // A request with an unreadable header goes on to the stage, which rejects it as malformed.
-    const room = seen === null || this.#room(connection, seen, size) || this.#replacesBarred(bytes);
+    const room = seen === null || this.#room(connection, seen, size);
     this.bodies.entersStage(connection, bytes);
-    if (room && this.#stage.submit(connection, envelope, bytes)) return;
+    const enters = (room || this.#replacesBarred(bytes)) && this.#stage.submit(connection, envelope, bytes);
+    // Any frame can claim the key of a barred request, so that exemption must not hide a flood.
+    if (!room || !enters) connection.turnedAway(bytes.length);
+    if (enters) return;
     this.bodies.leavesStage(connection, bytes);
-    connection.turnedAway(bytes.length);
     // A BUSY costs a hash and a MAC. Answering every request of a flood would starve the admitted ones.
     if (!this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs())) {
       this.#refusals.shed(connection, "the client got too many BUSY answers");

@@ -70,6 +70,7 @@ class Client extends NewConnection implements ClientConnection {
   readonly together = null;
   readonly replies: Reply[] = [];
   closed: string | null = null;
+  shed = 0;
   readonly id: number;
 
   constructor(id: number) {
@@ -85,7 +86,9 @@ class Client extends NewConnection implements ClientConnection {
     return true;
   }
 
-  turnedAway(): void {}
+  turnedAway(): void {
+    this.shed++;
+  }
 
   close(_code: number, reason: string): void {
     this.closed = reason;
@@ -225,7 +228,7 @@ describe("a replica's request intake with a full request queue", () => {
     expect(bench.submitted.map(({ sequence }) => sequence)).toEqual([2, 3]);
   });
 
-  it("takes the signed copy of a barred request", () => {
+  it("takes the signed copy of a barred request without room, but counts it towards a flood", () => {
     const bench = new Bench();
     const client = new Client(1);
     const request = client.request(1);
@@ -233,7 +236,7 @@ describe("a replica's request intake with a full request queue", () => {
     for (const keys of [bench.pending, bench.barred]) keys.add(request.key);
     bench.receive(client, request, true);
     for (const verified of bench.verifying.splice(0)) verified();
-    expect(bench.submitted).toHaveLength(1);
+    expect([bench.submitted.length, client.shed]).toEqual([1, 1]);
   });
 
   it("neither rejects nor resubmits a request that is already pending", () => {
