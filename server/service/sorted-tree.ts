@@ -19,7 +19,7 @@ export function newTree<V>(): Tree<V> {
 
 /** The package exports its node classes without types. */
 const { BNode, BNodeInternal, sumChildSizes } = exported as unknown as {
-  BNode: new (keys: string[], values: number[]) => object;
+  BNode: new (keys: string[], values: unknown[]) => object;
   BNodeInternal: new (children: object[], size: number) => object;
   sumChildSizes(children: object[]): number;
 };
@@ -31,7 +31,7 @@ const BUILT_NODE_SIZE = 26;
  * and values as sorted arrays, which would not fit into a nearly full heap.
  */
 export function buildTree(keys: readonly string[], indexes: Uint32Array): Tree<number> {
-  let nodes = buildLevel(indexes.length, (from, to) => {
+  return buildFromLeaves(indexes.length, (from, to) => {
     const values = new Array<number>(to - from);
     for (let at = from; at < to; at++) values[at - from] = indexes[at] as number;
     return new BNode(
@@ -39,6 +39,18 @@ export function buildTree(keys: readonly string[], indexes: Uint32Array): Tree<n
       values,
     );
   });
+}
+
+/** A tree of `values`, which must be in the order of their distinct keys. */
+export function buildTreeOf<V>(values: readonly V[], keyOf: (value: V) => string): Tree<V> {
+  return buildFromLeaves(values.length, (from, to) => {
+    const part = values.slice(from, to);
+    return new BNode(part.map(keyOf), part);
+  });
+}
+
+function buildFromLeaves<V>(count: number, buildLeaf: (from: number, to: number) => object): Tree<V> {
+  let nodes = buildLevel(count, buildLeaf);
   while (nodes.length > 1) {
     const below = nodes;
     nodes = buildLevel(below.length, (from, to) => {
@@ -46,7 +58,7 @@ export function buildTree(keys: readonly string[], indexes: Uint32Array): Tree<n
       return new BNodeInternal(children, sumChildSizes(children));
     });
   }
-  return Object.assign(newTree<number>(), nodes[0] && { _root: nodes[0] });
+  return Object.assign(newTree<V>(), nodes[0] && { _root: nodes[0] });
 }
 
 /** Divides `count` children evenly among nodes. */

@@ -37,7 +37,7 @@ export function numberIn(name: string): number {
 }
 
 /** A plain loop, because startup parses millions of names. */
-function numberAtStart(name: string): number {
+export function numberAtStart(name: string): number {
   let value = 0;
   for (let at = 1; at <= NUMBER_BYTES; at++) value = value * 256 + name.charCodeAt(at);
   if (!(value <= Number.MAX_SAFE_INTEGER)) throw new Malformed("NUMBER_RANGE");

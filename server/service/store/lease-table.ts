@@ -13,20 +13,22 @@
  *   o instance u53 -> time on the lease clock in this batch u53, time of the batch u53, number of counted ids u53,
  *                     number of reserved ids u53 (only if it is not 0)
  */
-import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
+import { compareLatin1, type Digest, latin1, latin1Slice } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
 import { isCounted, isReserved, RESERVED_IDS, reservedId } from "../../../protocol/store/lease-ids.ts";
 import type { OrderedBatch, ServiceState } from "../contract.ts";
-import { deleteAll, newTree, sortedKeys } from "../sorted-tree.ts";
+import { buildTreeOf, deleteAll, newTree, sortedKeys, type Tree } from "../sorted-tree.ts";
 import { numberName } from "../state.ts";
-import { LEASE_SPACE } from "./entries.ts";
+import { LEASE_SPACE, numberAtStart, numberIn } from "./entries.ts";
 
 /** The end time of a lease that is being deleted (invariant 3). Every other end is higher. */
 export const OVER = 0;
 const INSTANCE_BYTES = 8;
+const END_BYTES = 8;
 const ID_BYTES = 8;
+const NAME_BYTES = LEASE_SPACE.length + END_BYTES + ID_BYTES;
 const OWNER_BYTES = 32;
 const SHARED = 1;
 /** The approximate size of a lease in memory. */
@@ -47,8 +49,8 @@ export type LeaseCounter = (owner: Digest, sign: 1 | -1) => void;
 
 interface Owner {
   readonly client: Digest;
-  /** The ids of its leases. */
-  readonly ids: Set<string>;
+  /** The ids of its leases; "" before the first. Many owners have one lease, and need no Set. */
+  ids: string | Set<string>;
   /** The ids of its shared leases, by their end. A false state could make numeric keys collide in the Map. */
   shared?: Map<string, string>;
 }
@@ -70,8 +72,8 @@ export class LeaseTable {
   readonly #entries: LeaseEntries;
   readonly #count: LeaseCounter;
   readonly #byId = newTree<Lease>();
-  /** Keyed by entry name, and thus sorted by end time, then by id. */
-  readonly #byEnd = newTree<Lease>();
+  /** A list until `#byEnd` is first needed, because building a tree is faster than inserting into it. */
+  #ends: Lease[] | Tree<Lease> = [];
   readonly #owners = new Map<Digest, Owner>();
   readonly #writer = new Writer(64);
   #clock = new LeaseClock();
@@ -91,19 +93,20 @@ export class LeaseTable {
 
   /** @throws Malformed */
   load(name: string, value: Uint8Array): void {
-    const place = new Reader(bytesOf(name.slice(LEASE_SPACE.length)));
     const reader = new Reader(value);
     if (name.length === LEASE_SPACE.length + INSTANCE_BYTES) {
       if (this.#clockName !== null) throw new Malformed("LEASE_CLOCK_TWICE");
       this.#clockName = name;
-      place.u53();
+      numberIn(name);
       this.#clock = new LeaseClock(reader.u53(), reader.u53());
       this.#countedIds = reader.u53();
       if (reader.left > 0) this.#reservedIds = reader.u53();
     } else {
-      const endMs = place.u53();
-      const id = latin1(place.raw(ID_BYTES));
-      const client = latin1(reader.raw(OWNER_BYTES)) as Digest;
+      if (name.length !== NAME_BYTES) throw new Malformed(name.length < NAME_BYTES ? "TRUNCATED" : "TRAILING_BYTES");
+      const endMs = numberAtStart(name);
+      const id = name.slice(-ID_BYTES);
+      reader.skip(OWNER_BYTES);
+      const client = latin1Slice(value, 0, OWNER_BYTES) as Digest;
       const seconds = reader.u53();
       const isShared = reader.left > 0;
       if (isShared && reader.u8() !== SHARED) throw new Malformed("LEASE_KIND");
@@ -111,8 +114,16 @@ export class LeaseTable {
       this.#hold({ id, owner: this.#ownerOf(client), seconds, endMs, name, isShared });
       if (this.size === before) throw new Malformed("LEASE_TWICE");
     }
-    place.end();
     reader.end();
+  }
+
+  /** Keyed by entry name, and thus sorted by end time, then by id. */
+  get #byEnd(): Tree<Lease> {
+    if (Array.isArray(this.#ends)) {
+      const sorted = this.#ends.sort((a, b) => compareLatin1(a.name, b.name));
+      this.#ends = buildTreeOf(sorted, ({ name }) => name);
+    }
+    return this.#ends;
   }
 
   get size(): number {
@@ -183,7 +194,10 @@ export class LeaseTable {
 
   /** The leases that these clients own, sorted by id. */
   ownedBy(clients: ReadonlySet<Digest>): Lease[] {
-    const ids = [...clients].flatMap((client) => [...(this.#owners.get(client)?.ids ?? [])]);
+    const ids = [...clients].flatMap((client) => {
+      const own = this.#owners.get(client)?.ids ?? [];
+      return typeof own === "string" ? own : [...own];
+    });
     return sortedKeys(ids).map((id) => this.#byId.get(id) as Lease);
   }
 
@@ -193,7 +207,8 @@ export class LeaseTable {
   }
 
   countOf(client: Digest): number {
-    return this.#owners.get(client)?.ids.size ?? 0;
+    const ids = this.#owners.get(client)?.ids;
+    return typeof ids === "string" ? 1 : (ids?.size ?? 0);
   }
 
   /** Whether this id was generated by replicas, or is reserved for them at level 6. */
@@ -206,7 +221,7 @@ export class LeaseTable {
     do {
       this.#countedIds += 1;
       id = latin1(this.#writer.reset().u53(this.#countedIds).view());
-    } while (this.#byId.has(id));
+    } while (this.get(id));
     return id;
   }
 
@@ -214,7 +229,7 @@ export class LeaseTable {
   newReservedId(): string | null {
     while (this.#reservedIds < RESERVED_IDS) {
       const id = reservedId(this.#cluster, this.#reservedIds++);
-      if (!this.#byId.has(id)) return id;
+      if (!this.get(id)) return id;
     }
     return null;
   }
@@ -267,25 +282,28 @@ export class LeaseTable {
   #forget({ id, owner, name, endMs, isShared }: Lease): void {
     if (isShared) owner.shared?.delete(numberName(endMs));
     this.#entries.delete(name);
-    owner.ids.delete(id);
+    if (typeof owner.ids === "object") owner.ids.delete(id);
     this.#count(owner.client, -1);
-    if (owner.ids.size === 0) this.#owners.delete(owner.client);
+    if (typeof owner.ids === "string" || owner.ids.size === 0) this.#owners.delete(owner.client);
   }
 
   #ownerOf(client: Digest): Owner {
     let owner = this.#owners.get(client);
     if (!owner) {
-      owner = { client, ids: new Set() };
+      owner = { client, ids: "" };
       this.#owners.set(client, owner);
     }
     return owner;
   }
 
   #hold(lease: Lease): void {
-    lease.owner.ids.add(lease.id);
+    const { ids } = lease.owner;
+    if (typeof ids === "object") ids.add(lease.id);
+    else lease.owner.ids = ids === "" ? lease.id : new Set([ids, lease.id]);
     this.#count(lease.owner.client, 1);
     this.#byId.set(lease.id, lease);
-    this.#byEnd.set(lease.name, lease);
+    if (Array.isArray(this.#ends)) this.#ends.push(lease);
+    else this.#ends.set(lease.name, lease);
     if (!lease.isShared) return;
     lease.owner.shared ??= new Map();
     lease.owner.shared.set(numberName(lease.endMs), lease.id);
