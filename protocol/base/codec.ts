@@ -6,7 +6,7 @@
 
 import { Encoder } from "cbor-x/index-no-eval";
 import { allocate, ByteView, inThisRealm, isBytes, shortTextOf } from "./bytes.ts";
-import { assert, decoded, Malformed } from "./errors.ts";
+import { assert, Malformed } from "./errors.ts";
 
 const DEPTH_MAX = 8;
 /**
@@ -235,7 +235,7 @@ export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
  * Malformed
  */
 export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS_MAX): T {
-  scan(input, itemsMax);
+  requireCanonical(input, itemsMax);
   let value: unknown;
   try {
     // cbor-x attaches a DataView to its input, which a queued command would keep.
@@ -251,7 +251,7 @@ export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS
  * A request can have 10,000s of them.
  */
 export function decodeShort<T>(schema: Schema<T>, input: Uint8Array): T {
-  scan(input, ITEMS_MAX);
+  requireCanonical(input, ITEMS_MAX);
   const { buffer, byteOffset } = input;
   let at = 0;
   let hasText = false;
@@ -282,15 +282,21 @@ const leftOutside: number[] = [];
 
 /** How many items `decode` would build: none if the input is not canonical CBOR. */
 export function countItems(input: Uint8Array): number {
-  const items = decoded(() => scan(input, ITEMS_MAX));
+  const items = scan(input, ITEMS_MAX);
   return typeof items === "number" ? items : 0;
 }
 
+/** @throws Malformed */
+function requireCanonical(input: Uint8Array, itemsMax: number): void {
+  const scanned = scan(input, itemsMax);
+  if (typeof scanned === "string") fail(scanned);
+}
+
 /**
- * Validates the input in one pass, without recursion or per-item allocation, and counts its items.
- * @throws Malformed
+ * Validates the input in one pass, without recursion or per-item allocation. Returns the number of its items, or the
+ * code of its fault: throwing would cost more than scanning a short input.
  */
-function scan(input: Uint8Array, itemsMax: number): number {
+function scan(input: Uint8Array, itemsMax: number): number | string {
   const { length } = input;
   let left = 1;
   let depth = 0;
@@ -302,45 +308,44 @@ function scan(input: Uint8Array, itemsMax: number): number {
       continue;
     }
     left--;
-    if (++items > itemsMax) fail("CBOR_ITEMS");
-    if (at >= length) fail("TRUNCATED");
+    if (++items > itemsMax) return "CBOR_ITEMS";
+    if (at >= length) return "TRUNCATED";
     const head = input[at++] as number;
     const major = head >> 5;
     if (major === 7) {
-      if (head !== 0xf4 && head !== 0xf5 && head !== 0xf6) fail("CBOR_SIMPLE");
+      if (head !== 0xf4 && head !== 0xf5 && head !== 0xf6) return "CBOR_SIMPLE";
       continue;
     }
-    if (major === 1 || major === 5 || major === 6) fail("CBOR_TYPE");
+    if (major === 1 || major === 5 || major === 6) return "CBOR_TYPE";
     let argument = head & 31;
     if (argument >= 24) {
-      const width =
-        argument === 24 ? 1 : argument === 25 ? 2 : argument === 26 ? 4 : argument === 27 ? 8 : fail("CBOR_LENGTH");
-      if (length - at < width) fail("TRUNCATED");
+      if (argument > 27) return "CBOR_LENGTH";
+      const width = 1 << (argument - 24);
+      if (length - at < width) return "TRUNCATED";
       argument = 0;
       for (let index = 0; index < width; index++) argument = argument * 256 + (input[at++] as number);
       if (argument < (width === 1 ? 24 : width === 2 ? 256 : width === 4 ? 65_536 : 4_294_967_296))
-        fail("CBOR_OVERLONG");
+        return "CBOR_OVERLONG";
     }
     if (major === 2 || major === 3) {
-      if (argument > length - at) fail("TRUNCATED");
-      if (major === 3) scanText(input.subarray(at, at + argument));
+      if (argument > length - at) return "TRUNCATED";
+      if (major === 3 && !isText(input.subarray(at, at + argument))) return "CBOR_TEXT";
       at += argument;
     } else if (major === 4) {
-      if (depth >= DEPTH_MAX) fail("CBOR_DEPTH");
-      if (argument > length - at) fail("TRUNCATED");
+      if (depth >= DEPTH_MAX) return "CBOR_DEPTH";
+      if (argument > length - at) return "TRUNCATED";
       leftOutside[depth++] = left;
       left = argument;
     }
   }
-  if (at !== length) fail("TRAILING_BYTES");
+  if (at !== length) return "TRAILING_BYTES";
   return items;
 }
 
 /** The decoder would silently replace invalid UTF-8, so different inputs could decode to the same string. */
-function scanText(input: Uint8Array): void {
+function isText(input: Uint8Array): boolean {
   for (let index = 0; index < input.length; index++) {
-    if ((input[index] as number) < 128) continue;
-    if (shortTextOf(input) === null) fail("CBOR_TEXT");
-    return;
+    if ((input[index] as number) >= 128) return shortTextOf(input) !== null;
   }
+  return true;
 }

@@ -175,10 +175,12 @@ export const REQUEST_EFFORT_MAX = 512 * KIB;
 export const BATCH_EFFORT_MAX = 8 * REQUEST_EFFORT_MAX;
 /**
  * From level 11 on, the CBOR items in the commands of one request. Each command and operation counts as
- * `COMMAND_ITEMS` more, so this allows about 15,000 operations.
+ * `COMMAND_ITEMS` more, and a transaction as `TRANSACTION_ITEMS` on top, because each check may throw for it. This
+ * allows about 15,000 operations, or 3,500 small transactions.
  */
 export const REQUEST_ITEMS_MAX = 240_000;
 export const COMMAND_ITEMS = 10;
+export const TRANSACTION_ITEMS = 40;
 /** The default retention of old changes: by age, number and size. Administrators can change it. */
 export const HISTORY_SECONDS = 60 * 60;
 export const HISTORY_CHANGES = 1_000_000;

@@ -3,7 +3,7 @@
  * Its bytes and values equal those of their schemas. Where a function here returns null, cbor-x takes over, and reports
  * what is wrong.
  */
-import { allocate, ByteView, EMPTY, writeLatin1 } from "../base/bytes.ts";
+import { allocate, ByteView, EMPTY, utf8, writeLatin1 } from "../base/bytes.ts";
 import { headLength, measureWire, type Wire } from "../base/codec.ts";
 import { writeU32 } from "../base/layout.ts";
 import { RANGE_ENTRIES_MAX, REQUEST_BYTES_MAX, TXN_LIST_MAX } from "../base/limits.ts";
@@ -52,6 +52,7 @@ export type FlatPage = PageAt | NewestPage;
 
 const NUMBER = 0x00;
 const BYTES = 0x40;
+const TEXT = 0x60;
 const LIST = 0x80;
 const FALSE = 0xf4;
 const TRUE = 0xf5;
@@ -60,6 +61,7 @@ const NULL = 0xf6;
 const SHORT_MAX = 23;
 /** The list's head and the tag. */
 const START_BYTES = 2;
+const ASCII = /^[ -~]*$/;
 
 /** Returns the position after the head. */
 function writeHead(out: Uint8Array, at: number, kind: number, value: number): number {
@@ -84,9 +86,9 @@ function bytesLength({ length }: Bytes): number {
   return headLength(length) + length;
 }
 
-function writeBytes(out: Uint8Array, at: number, bytes: Bytes): number {
+function writeBytes(out: Uint8Array, at: number, bytes: Bytes, kind = BYTES): number {
   const { length } = bytes;
-  const start = writeHead(out, at, BYTES, length);
+  const start = writeHead(out, at, kind, length);
   if (typeof bytes === "string") writeLatin1(out, start, bytes);
   else out.set(bytes, start);
   return start + length;
@@ -158,11 +160,11 @@ export function encodeFlatPage(page: FlatPage): Uint8Array {
   return out;
 }
 
-/** `page` must contain no text. cbor-x would test each key and value against its list of classes. */
+/** cbor-x would test each key and value against its list of classes. */
 export function encodePage(page: Wire): Uint8Array {
   const out = allocate(measureWire(page));
-  writeItem(out, 0, page);
-  return out;
+  const length = writeItem(out, 0, page);
+  return length === out.length ? out : out.subarray(0, length);
 }
 
 function writeItem(out: Uint8Array, start: number, item: Wire): number {
@@ -170,6 +172,7 @@ function writeItem(out: Uint8Array, start: number, item: Wire): number {
     out[start] = item === null ? NULL : item ? TRUE : FALSE;
     return start + 1;
   }
+  if (typeof item === "string") return writeBytes(out, start, ASCII.test(item) ? item : utf8(item), TEXT);
   if (typeof item !== "object") return writeHead(out, start, NUMBER, Number(item));
   if (!Array.isArray(item)) return writeBytes(out, start, item as Uint8Array);
   let at = writeHead(out, start, LIST, item.length);

@@ -266,6 +266,7 @@ export const encodeStoreResult = (result: StoreResult): Uint8Array => {
     case "counted":
     case "entryAt":
     case "leases":
+    case "whoami":
     case "changes":
     case "stampedChanges":
       return encodePage(storeResultSchema.wire(result));

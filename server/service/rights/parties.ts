@@ -150,9 +150,11 @@ export class Parties implements PartyClients {
   standingOf(caller: Caller): ClientStanding {
     const { client, timestampMs } = caller;
     const { read = [], write = [] } = this.rightsOf(client, timestampMs) ?? {};
+    const own = bytesOf(client);
     const parentOf = (id: Digest): Uint8Array | null => {
       const parent = this.#grants.parentOf(id);
-      return parent === null ? null : bytesOf(parent);
+      if (parent === null) return null;
+      return parent === client ? own : bytesOf(parent);
     };
     const party = this.partyLedBy(caller);
     const ends = [client, this.accountOf(client)].map((id) => this.#grants.expiryOf(id)).filter((ms) => ms > 0);

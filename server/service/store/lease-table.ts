@@ -192,13 +192,9 @@ export class LeaseTable {
     for (const [at, lease] of this.#byId.entries(id)) if (at !== id) yield lease;
   }
 
-  /** The leases that these clients own, sorted by id. */
-  ownedBy(clients: ReadonlySet<Digest>): Lease[] {
-    const ids = [...clients].flatMap((client) => {
-      const own = this.#owners.get(client)?.ids ?? [];
-      return typeof own === "string" ? own : [...own];
-    });
-    return sortedKeys(ids).map((id) => this.#byId.get(id) as Lease);
+  idsOf(client: Digest): string[] {
+    const ids = this.#owners.get(client)?.ids ?? [];
+    return typeof ids === "string" ? [ids] : [...ids];
   }
 
   /** The id of the client's shared lease with this end. */
@@ -259,14 +255,14 @@ export class LeaseTable {
     this.#forget(lease);
   }
 
-  /** `leases` are sorted by id. */
-  removeAll(leases: readonly Lease[]): void {
-    for (const lease of leases) this.#forget(lease);
-    deleteAll(
-      this.#byId,
-      leases.map(({ id }) => id),
-    );
-    deleteAll(this.#byEnd, sortedKeys(leases.map(({ name }) => name)));
+  /** The leases must exist. */
+  removeAll(ids: readonly string[]): void {
+    const names: string[] = [];
+    deleteAll(this.#byId, sortedKeys(ids), (_, lease) => {
+      this.#forget(lease);
+      names.push(lease.name);
+    });
+    deleteAll(this.#byEnd, sortedKeys(names));
   }
 
   /** A faster `remove` for the earliest-expiring leases. */

@@ -175,7 +175,8 @@ export class Leases {
 
   /** Leases with keys are left to expire, because the holder may still rely on a lock. */
   endEmpty(clients: ReadonlySet<Digest>): void {
-    this.#table.removeAll(this.#table.ownedBy(clients).filter(({ id }) => !this.#store.hasKeys(id)));
+    const ids = [...clients].flatMap((client) => this.#table.idsOf(client));
+    this.#table.removeAll(ids.filter((id) => !this.#store.hasKeys(id)));
   }
 
   get wakeMs(): number | null {

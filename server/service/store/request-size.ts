@@ -3,7 +3,7 @@
  * A replica decodes a request several times, to check rights and space.
  */
 import { countItems } from "../../../protocol/base/codec.ts";
-import { COMMAND_ITEMS, REQUEST_ITEMS_MAX, TXN_DEPTH_MAX } from "../../../protocol/base/limits.ts";
+import { COMMAND_ITEMS, REQUEST_ITEMS_MAX, TRANSACTION_ITEMS, TXN_DEPTH_MAX } from "../../../protocol/base/limits.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { isTransaction, outlineOf } from "../../../protocol/store/flat-codec.ts";
 
@@ -20,7 +20,9 @@ export function countDecodable({ bytes, commands }: Pick<Request, "bytes" | "com
   const count = (command: Uint8Array, depth: number): void => {
     left -= COMMAND_ITEMS + countItems(command);
     const outline = isTransaction(command) && depth <= TXN_DEPTH_MAX ? outlineOf(command) : null;
-    if (outline) for (const operation of outline.operations) if (left >= 0) count(operation, depth + 1);
+    if (outline === null) return;
+    left -= TRANSACTION_ITEMS;
+    for (const operation of outline.operations) if (left >= 0) count(operation, depth + 1);
   };
   const beyond = commands.findIndex((command) => {
     count(command, 1);

@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
-import { decode, decodeShort, encode, type Schema } from "../../../../protocol/base/codec.ts";
+import { decode, decodeShort, encode, list, type Schema, text } from "../../../../protocol/base/codec.ts";
 import { decoded } from "../../../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../../../protocol/base/limits.ts";
 import { DECODED_BYTES_MAX } from "../../../../protocol/store/commands.ts";
-import { decodeFlatCommand, decodeFlatResult, encodePut } from "../../../../protocol/store/flat-codec.ts";
+import { decodeFlatCommand, decodeFlatResult, encodePage, encodePut } from "../../../../protocol/store/flat-codec.ts";
 import * as store from "../../../../protocol/store/store-commands.ts";
 import { searched } from "../../../support/soak.ts";
 
@@ -113,6 +113,17 @@ describe("the flat codec", () => {
     expect(decodeFlatResult(write(max))?.type).toBe("pageAt");
     expect(decode(store.storeResultSchema, write(max)).type).toBe("pageAt");
     expect(() => store.decodeStoreResult(write(max + 1))).toThrow("SHAPE_");
+  });
+
+  it("writes text with the bytes of cbor-x", () => {
+    const texts = fc.array(fc.string({ unit: "grapheme", maxLength: 300, size: "max" }), { maxLength: 3 });
+    const ascii = fc.array(fc.string({ maxLength: 300, size: "max" }), { maxLength: 3 });
+    const schema = list(text({ max: 10_000 }), { max: 3 });
+    fc.assert(
+      fc.property(fc.oneof(texts, ascii), (all) => {
+        expect(hex(encodePage(all))).toBe(hex(encode(schema, all)));
+      }),
+    );
   });
 
   const LISTS = ["page", "pageAt", "stampedPageAt", "changes", "stampedChanges"];

@@ -214,6 +214,11 @@ describe("the commands beyond a request's items", () => {
     expect(earlier.executor.query(earlier.requestBy("alice", ...copies(100, watch)))).toBeNull();
   });
 
+  test("begin after about 3,500 small transactions", () => {
+    const commands = copies(5_000, txn([], [get("k")]));
+    expect(runsOf(new Shared({ level: LEVEL_11 }), commands)).toEqual(["txn 3478", "BUSY 1522"]);
+  });
+
   test("are not asked whether they need memory", () => {
     const cluster = new Shared({ level: LEVEL_11 });
     reportLowMemory(cluster);
