@@ -8,10 +8,11 @@
  *    others.
  * 4. No entry is overwritten: a change deletes the old entry and writes one with a new name.
  * 5. An owner has at most one shared lease for each end. A lease whose end moves is no longer shared.
+ * 6. Each client in `revoked` has a lease. So the clock's entry, which lists them, is written in every batch.
  *
  *   o end u53, id (8 bytes)  -> owner (32 bytes), seconds u53, the byte 1 (only if the lease is shared)
  *   o instance u53 -> time on the lease clock in this batch u53, time of the batch u53, number of counted ids u53,
- *                     number of reserved ids u53 (only if it is not 0)
+ *                     number of reserved ids u53 (unless it is 0 and last), the `revoked` clients (32 bytes each)
  */
 import { compareLatin1, type Digest, latin1, latin1Slice } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
@@ -69,6 +70,8 @@ export interface Lease {
 export type NewLease = Omit<Lease, "owner" | "name"> & { readonly client: Digest };
 
 export class LeaseTable {
+  /** The revoked clients whose leases without keys have not all ended yet, in the order of their turns. */
+  readonly revoked = new Set<Digest>();
   readonly #entries: LeaseEntries;
   readonly #count: LeaseCounter;
   readonly #byId = newTree<Lease>();
@@ -101,6 +104,7 @@ export class LeaseTable {
       this.#clock = new LeaseClock(reader.u53(), reader.u53());
       this.#countedIds = reader.u53();
       if (reader.left > 0) this.#reservedIds = reader.u53();
+      while (reader.left > 0) this.revoked.add(latin1(reader.raw(OWNER_BYTES)) as Digest);
     } else {
       if (name.length !== NAME_BYTES) throw new Malformed(name.length < NAME_BYTES ? "TRUNCATED" : "TRAILING_BYTES");
       const endMs = numberAtStart(name);
@@ -155,7 +159,8 @@ export class LeaseTable {
     if (!this.#changed) return;
     if (this.size === 0) this.#clock.step();
     this.#writer.reset().u53(this.nowMs).u53(this.batchMs).u53(this.#countedIds);
-    if (this.#reservedIds > 0) this.#writer.u53(this.#reservedIds);
+    if (this.#reservedIds > 0 || this.revoked.size > 0) this.#writer.u53(this.#reservedIds);
+    for (const client of this.revoked) this.#writer.rawLatin1(client);
     const value = this.#writer.finish();
     if (this.#clockName !== null) this.#entries.delete(this.#clockName);
     this.#clockName = LEASE_SPACE + latin1(this.#writer.reset().u53(this.#instance).view());
@@ -280,7 +285,9 @@ export class LeaseTable {
     this.#entries.delete(name);
     if (typeof owner.ids === "object") owner.ids.delete(id);
     this.#count(owner.client, -1);
-    if (typeof owner.ids === "string" || owner.ids.size === 0) this.#owners.delete(owner.client);
+    if (typeof owner.ids === "object" && owner.ids.size > 0) return;
+    this.#owners.delete(owner.client);
+    this.revoked.delete(owner.client);
   }
 
   #ownerOf(client: Digest): Owner {

@@ -16,9 +16,11 @@
  *    to that client. So the id of an ended lease never refers to another client's lease.
  * 7. A shared lease ends at a multiple of its TTL's step on the lease clock, and is visible only to its owner. So a
  *    client has at most 65 of them for one step, whatever other clients and other clocks do.
+ * 8. From level 11 on, a batch ends at most `REVOKED_MAX` leases of revoked clients, and examines at most those of one
+ *    more client. The others follow in the next batches, which the service asks for at once.
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
-import { QuorateError } from "../../../protocol/base/errors.ts";
+import { Malformed, QuorateError } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {
   DELETED_KEY_BYTES_MAX,
@@ -37,6 +39,7 @@ import { LEASE_CHOSEN_TEXT, LEASE_ENDED_TEXT, LEASE_SHARED_TEXT } from "../../..
 import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import { roundedEndMs } from "../../../protocol/store/ttl-step.ts";
 import type { ExecutionContext } from "../contract.ts";
+import { sortedKeys } from "../sorted-tree.ts";
 import { LEASE_SPACE } from "./entries.ts";
 import {
   type BatchTime,
@@ -56,6 +59,7 @@ export const ENDED_MAX = 2_048;
 /** How many keys of an expired lease are deleted at one revision. */
 export const ENDED_KEYS_MAX = 1_024;
 const ENDED_BYTES_EACH = 1_024;
+const REVOKED_MAX = 16_384;
 const LISTED_MAX = 4_096;
 
 const NO_LEASE = "\0".repeat(8);
@@ -115,6 +119,8 @@ export class Leases {
   readonly #level: () => number;
   readonly #limits: LeaseLimits;
   readonly #access: LeaseAccess;
+  /** How many more leases of revoked clients this batch may examine. */
+  #revokedLeft = REVOKED_MAX;
 
   constructor(entries: LeaseEntries, store: LeasedStore, level: () => number, options: LeasesOptions) {
     const { limits = LIMITS, access, count } = options;
@@ -134,6 +140,7 @@ export class Leases {
   /** @throws Malformed */
   load(name: string, value: Uint8Array): void {
     this.#table.load(name, value);
+    if (this.#table.revoked.size > 0 && this.#level() < SINCE.requestBounds) throw new Malformed("TRAILING_BYTES");
   }
 
   /**
@@ -153,9 +160,11 @@ export class Leases {
 
   beginBatch(batch: BatchTime): void {
     this.#table.beginBatch(batch);
+    this.#revokedLeft = REVOKED_MAX;
   }
 
   endBatch(): void {
+    this.#endRevoked();
     let left = ENDED_MAX;
     for (let due = this.#table.due(left); due.length > 0; due = this.#table.due(left)) {
       let ended = 0;
@@ -175,13 +184,35 @@ export class Leases {
 
   /** Leases with keys are left to expire, because the holder may still rely on a lock. */
   endEmpty(clients: ReadonlySet<Digest>): void {
-    const ids = [...clients].flatMap((client) => this.#table.idsOf(client));
-    this.#table.removeAll(ids.filter((id) => !this.#store.hasKeys(id)));
+    const owners = [...clients].filter((client) => this.#table.countOf(client) > 0).sort();
+    if (this.#level() < SINCE.requestBounds) {
+      this.#table.removeAll(owners.flatMap((client) => this.#emptyOf(client)));
+      return;
+    }
+    for (const client of owners) this.#table.revoked.add(client);
+    this.#endRevoked();
+  }
+
+  /** Invariant 8. */
+  #endRevoked(): void {
+    for (const client of this.#table.revoked) {
+      const left = this.#revokedLeft;
+      if (left <= 0) return;
+      const ids = sortedKeys(this.#emptyOf(client));
+      this.#revokedLeft -= Math.max(1, this.#table.countOf(client));
+      if (ids.length <= left) this.#table.revoked.delete(client);
+      this.#table.removeAll(ids.slice(0, left));
+    }
+  }
+
+  #emptyOf(client: Digest): string[] {
+    return this.#table.idsOf(client).filter((id) => !this.#store.hasKeys(id));
   }
 
   get wakeMs(): number | null {
     const { first, batchMs, nowMs } = this.#table;
     if (!first) return null;
+    if (this.#table.revoked.size > 0) return batchMs;
     return batchMs + Math.max(0, Math.min(first.endMs - nowMs, LEASE_STEP_MS_MAX));
   }
 

@@ -18,7 +18,7 @@ import type { Member } from "../../../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { LEVEL_10, LEVEL_11 } from "../../../support/levels.ts";
 import { CLUSTER, request } from "../fixtures.ts";
-import { id, only, outcome, resultsIn, rule, Shared } from "../rules/fixture.ts";
+import { id, only, outcome, resultsIn, revoking, rule, Shared } from "../rules/fixture.ts";
 import { compare, count, deleteRange, get, put, rangeAt, set, txn } from "./fixture.ts";
 
 const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
@@ -200,6 +200,46 @@ test("a batch deletes only 2 MiB of an ended lease's keys", () => {
   };
   expect(leftAfterRevocation(LEVEL_11)).toBe(3_000 - 3 * 256);
   expect(leftAfterRevocation(LEVEL_10)).toBe(3_000 - 9 * 256);
+});
+
+describe("the leases of a revoked client", () => {
+  const GRANT: StoreCommand = { type: "grantLease", id: null, seconds: 600 };
+
+  /** Alice has 40,000 leases, one of them with a key, and Bob one. Both are revoked in one batch. */
+  function revoked(level: number): Shared {
+    const cluster = new Shared({ level });
+    cluster.run("alice", set("held", "v", { lease: cluster.lease("alice", 600) }));
+    for (const length of [10_000, 10_000, 10_000, 9_999]) runsOf(cluster, copies(length, GRANT));
+    cluster.lease("bob", 600);
+    const requests = ["alice", "bob"].map((label) => cluster.requestBy(label, revoking(label)));
+    cluster.batch(requests, cluster.nowMs);
+    return cluster;
+  }
+  const leasesIn = (cluster: Shared) => ["alice", "bob"].map((party) => cluster.usage(party)?.leases);
+
+  test("end at once below level 11", () => {
+    expect(leasesIn(revoked(LEVEL_10))).toEqual([1, 0]);
+  });
+
+  test("end in steps that follow at once, and that a restart does not change", () => {
+    const [running, restarting] = [revoked(LEVEL_11), revoked(LEVEL_11)];
+    const steps = [leasesIn(running)];
+    while ((running.executor.wakeMs ?? Infinity) <= running.nowMs && steps.length < 10) {
+      restarting.restart();
+      expect(restarting.executor.wakeMs).toBe(running.executor.wakeMs);
+      for (const cluster of [running, restarting]) cluster.batch([], cluster.nowMs);
+      expect(leasesIn(restarting)).toEqual(leasesIn(running));
+      steps.push(leasesIn(running));
+    }
+    expect(steps).toEqual([
+      [23_616, 1],
+      [7_232, 1],
+      [1, 0],
+    ]);
+    for (const cluster of [running, restarting]) cluster.write();
+    expect(restarting.store).toEqual(running.store);
+    expect(running.value("held")).toBe("v");
+  });
 });
 
 describe("the commands beyond a request's items", () => {
