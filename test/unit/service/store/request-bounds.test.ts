@@ -221,6 +221,18 @@ describe("the leases of a revoked client", () => {
     expect(leasesIn(revoked(LEVEL_10))).toEqual([1, 0]);
   });
 
+  test("stop ending when it gets a new lease, so that it cannot hold up another client's", () => {
+    const cluster = new Shared();
+    for (let left = 7; left > 0; left--) runsOf(cluster, copies(10_000, GRANT));
+    cluster.lease("bob", 600);
+    cluster.submit(cluster.signed("revoke", bytesOf(id("alice"))));
+    cluster.run("bob", revoking("bob"));
+    cluster.grant("alice");
+    expect(leasesIn(cluster)).toEqual([70_000 - 3 * 16_384, 1]);
+    cluster.lease("alice");
+    expect(leasesIn(cluster)).toEqual([70_001 - 3 * 16_384, 0]);
+  });
+
   test("end in steps that follow at once, and that a restart does not change", () => {
     const [running, restarting] = [revoked(LEVEL_11), revoked(LEVEL_11)];
     const steps = [leasesIn(running)];
