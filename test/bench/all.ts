@@ -34,7 +34,8 @@ const PARTS = [
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "leader-kill --rounds 1",
   "leader-kill --rounds 1 --mode cft",
-  "scale --rows count,list-writes,backup,restore,restart,wiped-writes --rounds 1",
+  "scale --keys 1000000 --rows count,restart,wiped-writes --rounds 3",
+  "scale --keys 100000 --rows list-writes,backup,restore,backup-writes --rounds 3",
   "power-cuts --rounds 8",
   "etcd-api --seconds 2 --warmup 2 --rounds 2",
   "etcd-range --rounds 1",
@@ -48,12 +49,13 @@ const PARTS = [
   "malicious --seconds 3 --rounds 1 --slow 0.24",
   "stopped --seconds 10 --records 2000",
   "lying-donors --case 0",
+  "memory",
 ].map((part) => part.split(" ") as Part);
 
 type Part = [name: string, ...options: string[]];
 
 const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api", "etcd-range", "scale"];
-const PART_MS_MAX = 300_000;
+const PART_MS_MAX = 600_000;
 /** Of the progress that a failed part has printed. */
 const LAST_LINES = 8;
 
