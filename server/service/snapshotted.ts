@@ -22,8 +22,6 @@ import type { StoreHistory } from "./store/contract.ts";
 
 const LENGTH_KEY = "";
 const CHUNK_BYTES = 16 * 1024;
-const EMPTY_WARNING =
-  "the service's first snapshot is empty, and is not stored; a replica that restarts now has the service's initial state again, and diverges if that differs. Begin every snapshot with a version byte";
 
 /**
  * A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. Its
@@ -56,8 +54,6 @@ class SnapshotKeeper implements Service {
   #loaded: Uint8Array[] = [];
   /** The batch may have changed the service's state. */
   #touched = false;
-  /** No snapshot was loaded or taken yet. */
-  #isFirst = true;
 
   constructor(state: ServiceState, service: SnapshottedService, level: () => number) {
     this.#level = level;
@@ -78,7 +74,6 @@ class SnapshotKeeper implements Service {
   }
 
   load(key: string, value: Uint8Array): void {
-    this.#isFirst = false;
     if (key === LENGTH_KEY) {
       const reader = new Reader(value);
       this.#length = reader.u53();
@@ -146,9 +141,6 @@ class SnapshotKeeper implements Service {
   }
 
   #store(given: Uint8Array): void {
-    // Storing it would change the root, which needs a level.
-    if (this.#isFirst && given.length === 0) process.emitWarning(EMPTY_WARNING, "QuorateWarning");
-    this.#isFirst = false;
     // Earlier levels use `slice`, which does not copy a Buffer, and so miss changes that the service makes in place.
     const copies = this.#level() >= SINCE.snapshotCopies;
     const snapshot = copies ? new Uint8Array(given) : given.slice();

@@ -1,5 +1,5 @@
 /** A service may return the same Buffer from every `snapshot()`, and change it in place. */
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import type { ExecutionContext, ServiceState } from "../../../server/service/contract.ts";
 import { snapshotted } from "../../../server/service/snapshotted.ts";
 import { LEVEL_6 } from "../../support/levels.ts";
@@ -42,22 +42,4 @@ test("a custom service's snapshot chunks are copied on load, because the store r
   service.load("\0\0\0\0", reused);
   service.load("\0\0\0\x01", reused.fill(2).subarray(0, 20_000 - 16 * 1024));
   expect([memory[0], memory.at(-1)]).toEqual([1, 2]);
-});
-
-test.each([
-  { lengths: [0, 0, 1], warnings: 1 },
-  { lengths: [1, 0], warnings: 0 },
-])("only an empty first snapshot, which is not stored, gives a warning: $lengths", ({ lengths, warnings }) => {
-  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const left = [...lengths];
-  const service = snapshotted(() => ({
-    execute: (command) => command,
-    query: () => null,
-    endBatch: () => {},
-    snapshot: () => new Uint8Array(left.shift() ?? 0),
-    install: () => {},
-  }))({ set: () => {}, delete: () => {} } as unknown as ServiceState);
-  for (const _ of lengths) service.endBatch?.();
-  expect(warn).toHaveBeenCalledTimes(warnings);
 });
