@@ -48,8 +48,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "the requests of a batch share one limit on effort",
     foundBy: BOUNDS,
     file: WORK,
-    find: "this.#used.effort += effort;",
-    replace: "",
+    find: "if (this.#used.effort > this.#left.effort &&",
+    replace: "if (this.#used.effort < 0 &&",
   },
   {
     name: "request-decoded-whole",
