@@ -280,6 +280,7 @@ export class KvService implements Service {
     if (command === null) return MALFORMED;
     this.#store.stampWith(context.timestampMs, context.client);
     this.#guard.beginCommand(context);
+    this.#leases.beginCommand(context.client);
     const outcome = answered(() => rowOf(command).execute(this.#parts, command, context));
     return encoded(context.replyFull && this.#level() >= SINCE.rules ? shortened(outcome) : outcome);
   }

@@ -238,8 +238,6 @@ export class LeaseTable {
   add({ id, client, seconds, endMs, isShared }: NewLease): void {
     const added = { id, owner: this.#ownerOf(client), seconds, endMs, name: this.#nameOf(endMs, id), isShared };
     this.#changed = true;
-    // It has rights again. It must not lose its new leases, or prolong its turn with them.
-    this.revoked.delete(client);
     this.#hold(added);
     this.#write(added);
   }

@@ -193,6 +193,14 @@ export class Leases {
     this.#endRevoked();
   }
 
+  /**
+   * Call before each ordered command. If its sender was revoked, it has rights again. It must not lose the leases that
+   * it now uses, or prolong its turn with new ones.
+   */
+  beginCommand(client: Digest): void {
+    if (this.#table.revoked.size > 0) this.#table.revoked.delete(client);
+  }
+
   /** Invariant 8. */
   #endRevoked(): void {
     for (const client of this.#table.revoked) {

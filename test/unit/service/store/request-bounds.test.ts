@@ -233,6 +233,19 @@ describe("the leases of a revoked client", () => {
     expect(leasesIn(cluster)).toEqual([70_001 - 3 * 16_384, 0]);
   });
 
+  test("stop ending when it has rights again and renews one, also after a restart", () => {
+    const cluster = new Shared();
+    for (let left = 7; left > 0; left--) runsOf(cluster, copies(10_000, GRANT));
+    const last = cluster.lease("alice", 600);
+    cluster.submit(cluster.signed("revoke", bytesOf(id("alice"))));
+    cluster.grant("alice");
+    expect(cluster.run("alice", { type: "keepLeases", ids: [last] })).toMatchObject({ seconds: [600] });
+    cluster.restart();
+    for (let left = 3; left > 0; left--) cluster.batch([], cluster.nowMs);
+    expect(leasesIn(cluster)).toEqual([70_001 - 2 * 16_384, 0]);
+    expect(cluster.tries("alice", set("held", "v", { lease: last }))).toEqual(["written"]);
+  });
+
   test("end in steps that follow at once, and that a restart does not change", () => {
     const [running, restarting] = [revoked(LEVEL_11), revoked(LEVEL_11)];
     const steps = [leasesIn(running)];
