@@ -84,7 +84,8 @@ export class CommandRunner {
     this.#queryCost = COMMAND_COST * uncountedCommands(request.commands);
     // Declining needs no level, because the client then sends smaller requests, or has them ordered.
     if (rights === null || this.#countDecodable(request) < request.commands.length) return null;
-    const results: Uint8Array[] = [];
+    const results = new Array<Uint8Array>(request.commands.length);
+    let done = 0;
     let bytes = 0;
     for (const command of request.commands) {
       if (bytes >= REQUEST_RESULTS_BYTES_MAX || this.#queryCost >= QUERY_COST_MAX) return this.#discard(bytes);
@@ -94,9 +95,9 @@ export class CommandRunner {
       if (refusal === null)
         this.#queryCost += Math.max(this.#service.queryCost ?? 0, this.#unpaidAccess(command, result));
       if (result === null) return this.#discard(bytes);
-      if (results.length > 0 && result.length > replyBytesLeft(bytes, 1)) return this.#discard(bytes + result.length);
+      if (done > 0 && result.length > replyBytesLeft(bytes, 1)) return this.#discard(bytes + result.length);
       bytes += result.length;
-      results.push(result);
+      results[done++] = result;
     }
     return encodeResults(results);
   }

@@ -126,6 +126,11 @@ export class Parties implements PartyClients {
     if (parent === null && shared.length === 0) return own;
     // The cache must not outlast the parent's expiry.
     if (parent !== null && this.#grants.rightsOf(parent, nowMs) === null) return null;
+    return this.#derivedRights(client, shared, nowMs);
+  }
+
+  /** Separate from `rightsOf`, which would otherwise allocate this closure's scope for every request. */
+  #derivedRights(client: Digest, shared: readonly string[], nowMs: number): Rights | null {
     const derived = this.#current();
     if (derived.shared !== shared) derived.rights.clear();
     derived.shared = shared;
