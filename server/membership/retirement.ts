@@ -53,17 +53,24 @@ export function formerMembers(chain: ViewChain, view: View): Member[] {
 }
 
 /**
- * Polls until enough members have reached `view`, of which this replica is not a member, and then retires the replica.
+ * Polls until enough members have reached the first view without this replica, and then retires it. `view` is the
+ * replica's own view.
  */
-export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void {
+export function retireWhenDone(replica: Leaving, view: View, removal: Removal, clock: Clock): void {
   clock.at(clock.nowUs() + INTERVAL_US, () => {
     if (replica.halted || replica.readiness.draining) return;
+    // A view link has a batch, so it can take the replica further, where no STATUS for it counts. But that link proves
+    // that a quorum has voted without the replica.
+    if (view.id > removal.view.id) {
+      replica.leave({ type: "retired" });
+      return;
+    }
     const awaited = view.members.filter(({ id }) => replica.core.statusOf(id) === undefined);
     // Neither this replica nor a joiner sends STATUS, so nothing else may tell the successor of an only member about
     // the view.
     for (const { id } of awaited) replica.send(id, { type: "FETCH_LINKS", view: view.id, regency: 0 });
     if (view.n - awaited.length >= view.reachable) replica.leave({ type: "retired" });
-    else retireWhenDone(replica, view, clock);
+    else retireWhenDone(replica, view, removal, clock);
   });
 }
 

@@ -91,7 +91,8 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     }
     replica.run(links, gateway);
     options.running({ type: "replica", replica, executor, storage, links, gateway });
-    if (removalsUpTo(views.chain, view).has(self)) retireWhenDone(replica, view, clock);
+    const removal = removalsUpTo(views.chain, view).get(self);
+    if (removal) retireWhenDone(replica, view, removal, clock);
     const ending = await replica.ended;
     if (ending.type !== "view") return ending;
     return { type: "view", kept: { executor, trees, cautiousUntilUs: replica.core.cautiousUntilUs } };

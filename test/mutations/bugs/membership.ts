@@ -703,6 +703,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "of awaited.slice(0, 0))",
   },
   {
+    name: "leaver-waits-beyond-its-view",
+    breaks: "availability",
+    rule: "7: a removed member retires, even if a link has taken it beyond the next view",
+    foundBy: "test/simulation/tests/removed-members.test.ts",
+    file: "server/membership/retirement.ts",
+    find: "view.id > removal.view.id",
+    replace: "false",
+  },
+  {
     name: "leaver-is-no-donor",
     breaks: "availability",
     rule: "7: a member that has just left can supply the state",

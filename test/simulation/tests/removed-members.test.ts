@@ -14,15 +14,14 @@ import { World } from "../world.ts";
 const SECOND_US = 1_000_000;
 const REMOVED = 4;
 
-/** Five members under load. The last one is down while it is removed, and the others keep running for `seconds`. */
-async function afterRemoval(options: { checkpointPeriod: number; seconds: number; furtherViews?: number }) {
+async function startFive(options: { checkpointPeriod: number; commands: number }) {
   const { workload, consensus } = drawOddPlan(9);
   const world = new World({
     seed: 9,
     n: 5,
     f: 1,
     clients: 2,
-    workload: { ...workload, commands: 5_000, callers: 2, thinkUs: 150_000 },
+    workload: { ...workload, commands: options.commands, callers: 2, thinkUs: 150_000 },
     consensus,
     checkpointPeriod: options.checkpointPeriod,
     signedRequests: false,
@@ -42,7 +41,12 @@ async function afterRemoval(options: { checkpointPeriod: number; seconds: number
   };
   world.start();
   await pass(2);
-  const removed = world.machines[REMOVED] as Machine;
+  return { world, pass, change, removed: world.machines[REMOVED] as Machine };
+}
+
+/** Five members under load. The last one is down while it is removed, and the others keep running for `seconds`. */
+async function afterRemoval(options: { checkpointPeriod: number; seconds: number; furtherViews?: number }) {
+  const { world, pass, change, removed } = await startFive({ ...options, commands: 5_000 });
   removed.crash({ keep: "all", linger: false });
   await change({ type: "remove", id: REMOVED });
   for (let view = 0; view < (options.furtherViews ?? 0); view++) {
@@ -137,4 +141,16 @@ describe("a member that was removed from the cluster", () => {
       expect(executed).toBeLessThanOrEqual(last);
     },
   );
+
+  it("retires if the next view had only one batch, so that its link has taken the member beyond that view", async () => {
+    const { world, pass, change, removed } = await startFive({ checkpointPeriod: 1_000, commands: 0 });
+    removed.crash({ keep: "all", linger: false });
+    await change({ type: "remove", id: REMOVED });
+    await change({ type: "setAddress", id: 1, address: addressAt("elsewhere") });
+    const chain = world.machines[0]?.host?.views.chain;
+    expect(chain?.linkFrom(1)?.instance).toBe(chain?.firstInstanceOf(1));
+    removed.start();
+    await pass(30, () => removed.retired);
+    expect(removed.retired).toBe(true);
+  });
 });

@@ -60,7 +60,7 @@ test("a removed member names the new view to each member that has not reached it
     },
   };
   const clock = { nowUs: () => 0, at: (_: number, run: () => void) => timers.push(run) };
-  retireWhenDone(replica as never, view, clock as never);
+  retireWhenDone(replica as never, view, { view } as never, clock as never);
   timers.shift()?.();
   expect([told, left]).toEqual([[1, 2, 3], null]);
 
