@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { readPresent } from "../../../../client/governance/reads/read-present.ts";
 import { type AccessState, permissionsIn } from "../../../../client/governance/review/access-state.ts";
 import { isStandard } from "../../../../client/governance/review/finding.ts";
-import { seatKeysOf } from "../../../../client/governance/review/parties.ts";
+import { partyOfKey, seatKeysOf } from "../../../../client/governance/review/parties.ts";
 import type { Review } from "../../../../client/governance/review/review.ts";
 import { screenLines } from "../../../../client/governance/review/screen.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
@@ -28,7 +28,7 @@ import { encodeSignedStatement, signStatement } from "../../../../protocol/order
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import { viewOf } from "../../../../protocol/ordering/view.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
-import { variants } from "../../../support/soak.ts";
+import { SEARCH_MS_MAX, searched } from "../../../support/soak.ts";
 import { addressOf, crypto, memberFrom, Reconfigured } from "../../protocol/view-fixture.ts";
 import { CLUSTER, request } from "../../service/fixtures.ts";
 import {
@@ -191,7 +191,8 @@ function listUnannounced({ effects = [] }: Review, before: AccessState, after: A
       own.filter(({ verb, prefix }) => !other.some((each) => each.verb === verb && prefix.startsWith(each.prefix)));
     for (const { words } of beyond(has, had)) require(`${who}.* gains: .*${words}`, `${who}.* may regain`);
     const parent = before.clients.get(key)?.parent?.slice(0, 8) ?? who;
-    const party = permissionsIn(before)(key).party;
+    // Its name counts even if no administrator has that name any more.
+    const party = partyOfKey(before.names, key);
     for (const { words } of beyond(had, has))
       require(`${who}.* loses: .*${words}`, `(${who}|${parent}).* loses: all rights`, `other clients? of ${party} loses`);
     const [ended, ends] = [before, after].map((state) => permissionsIn(state)(key).expiresMs);
@@ -243,18 +244,14 @@ async function compare(random: Random, cluster: Shared, changesView: boolean): P
   return change.type;
 }
 
-test.each(variants([0], [1_000, 2_000, 3_000]))(
-  "the review announces every gain, loss and refusal, with the seeds from %d",
-  { timeout: 120_000 },
-  async (from) => {
-    const outcomes: (string | null)[] = [];
-    for (let seed = from; seed < from + 100; seed++) {
-      const random = seeded(seed);
-      const cluster = drawState(random);
-      for (let round = 0; round < 4 && cluster.executor.view.id === 0; round++)
-        outcomes.push(await compare(random, cluster, round > 1));
-    }
-    for (const reached of ["addParty", "removeParty", "grant", "maxClients", "expired", "was removed", "for good"])
-      expect(outcomes.join()).toContain(reached);
-  },
-);
+test("the review announces every gain, loss and refusal", { timeout: SEARCH_MS_MAX }, async () => {
+  const outcomes: (string | null)[] = [];
+  for (let at = 0; at < searched(400, 100); at++) {
+    const random = seeded(1_000 * Math.floor(at / 100) + (at % 100));
+    const cluster = drawState(random);
+    for (let round = 0; round < 4 && cluster.executor.view.id === 0; round++)
+      outcomes.push(await compare(random, cluster, round > 1));
+  }
+  for (const reached of ["addParty", "removeParty", "grant", "maxClients", "expired", "was removed", "for good"])
+    expect(outcomes.join()).toContain(reached);
+});
