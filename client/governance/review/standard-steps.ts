@@ -166,7 +166,10 @@ export function partySteps(crypto: Crypto, context: StepContext, change: PartyCh
   const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.administrator] : [])];
   const usual = view.administratorThreshold === view.quorum ? views.view.quorum : view.administratorThreshold;
   const threshold = change.threshold ?? Math.min(usual, keys.length);
-  const isSame = keys.length === view.administrators.length && keys.every((key) => administers(view, key));
+  // A joiner that brings another party's key must not pass for the leaver's replacement.
+  const isDistinct = new Set(keys.map(latin1)).size === keys.length;
+  const isSame =
+    isDistinct && keys.length === view.administrators.length && keys.every((key) => administers(view, key));
   const stay = isSame && threshold === view.administratorThreshold;
   return [
     ...members,

@@ -8,6 +8,7 @@ import { fromHex, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { JOINT_WRITER_ID } from "../../../../protocol/governance/names.ts";
 import { encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
+import { signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
@@ -115,3 +116,10 @@ it.each(["replica", "admin", "client"] as const)(
     expect(risksWith("erin")).toEqual([]);
   },
 );
+
+it("a party is not replaced by one with another's administrator key, which would leave its own key in place", () => {
+  const { file, identities } = joiningParty("erin");
+  const admin = world.administrators[3] as typeof stranger;
+  const party = { file: signPartyFile(crypto, file, { ...identities, admin }) };
+  expect(() => steps({ type: "replaceParty", name: "alice", party })).toThrow("would be listed twice");
+});
