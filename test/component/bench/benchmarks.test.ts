@@ -27,5 +27,5 @@ if (SOAK)
       run(...commandOf("all"), "--list", ...args).stdout.match(/(?<=^npm run bench -- )\S+/gm) ?? [];
     const all = parts();
     expect(all.filter((name) => !BENCHMARKS.has(name))).toEqual([]);
-    expect(parts("--from", "scale", "modes", "start", "scale")).toEqual(["scale", "start"]);
+    expect(parts("--from", "scale", "modes", "start", "scale")).toEqual(["scale", "scale", "start"]);
   });
