@@ -26,7 +26,8 @@ export class Tree {
 
   constructor() {
     for (const part of PARTS) cpSync(join(ROOT, part), join(this.directory, part), { recursive: true });
-    symlinkSync(join(ROOT, "node_modules"), join(this.directory, "node_modules"));
+    // The built programs have no bug. They serve the tests that run `kv` from source against real replicas.
+    for (const shared of ["node_modules", "dist"]) symlinkSync(join(ROOT, shared), join(this.directory, shared));
   }
 
   /** Plants a bug while `hunt` runs. @throws Error if a quote no longer fits */
