@@ -94,6 +94,10 @@ export const SINCE = {
   lowMemoryRecords: 11,
   /** A command that the client has no right to is not asked whether it needs space. */
   rightsBeforeSpace: 11,
+  /** The work of a batch is limited for each account, and in total. Requests beyond that are deferred. */
+  batchBounds: 12,
+  /** The first snapshot of a `snapshotted` service is stored even if it is empty. */
+  emptySnapshots: 12,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));
