@@ -13,3 +13,4 @@ export const LEVEL_8 = 8;
 export const LEVEL_9 = 9;
 export const LEVEL_10 = 10;
 export const LEVEL_11 = 11;
+export const LEVEL_12 = 12;

@@ -21,7 +21,7 @@ const LOCK_WAIT_MS_MAX = 600_000;
 /** Optional: the released packages, and samples of their data. */
 export const SAMPLES: PublicData = publicData("released");
 
-/** The commit of each release, oldest first. Two releases have the version 0.1.0. */
+/** The commit of each release, oldest first. Two releases have the version 0.1.0, and two 0.8.0. */
 export const RELEASE = {
   v0_1_0_level0: "3b6550c",
   v0_1_0_level5: "ec15e44a",
@@ -32,6 +32,7 @@ export const RELEASE = {
   v0_6_0: "6d65461a",
   v0_7_0: "f48e634a",
   v0_8_0: "21102d0e",
+  v0_8_0_level11: "77820643",
 } as const;
 export type Release = (typeof RELEASE)[keyof typeof RELEASE];
 export const RELEASES: readonly Release[] = Object.values(RELEASE);
@@ -46,6 +47,7 @@ const VERSIONS: Readonly<Record<Release, string>> = {
   [RELEASE.v0_6_0]: "0.6.0",
   [RELEASE.v0_7_0]: "0.7.0",
   [RELEASE.v0_8_0]: "0.8.0",
+  [RELEASE.v0_8_0_level11]: "0.8.0",
 };
 
 export interface ReleasedPrograms {

@@ -70,7 +70,9 @@ const PROPOSED: Commands = [
 const TXN = "if a value = 0\nput b 1\nput .quorate/offer/a alice\ndelete c\ndelete --prefix d\n";
 const BOTH_KEYS = "--yes --admin-key admin.key dave.key";
 
-test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ release, level: Math.min(5 + at, 10) })))(
+const LEVELS = [5, 6, 7, 8, 9, 10, 10, 10, 11];
+
+test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ release, level: LEVELS[at] as number })))(
   `the proposals and --sign-only files of release $release are standard${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, level }) => {

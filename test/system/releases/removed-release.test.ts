@@ -24,6 +24,7 @@ const CASES = variants(
     [RELEASE.v0_6_0, 2],
     [RELEASE.v0_7_0, 2],
     [RELEASE.v0_8_0, 2],
+    [RELEASE.v0_8_0_level11, 2],
   ],
 );
 

@@ -1,4 +1,4 @@
-// Tier: external
+// Tier: external, soak only
 
 import { RELEASE } from "../../support/released-cache.ts";
 import { variants } from "../../support/soak.ts";

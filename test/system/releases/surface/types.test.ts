@@ -52,6 +52,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   ].map((member) => `json(options).${member} is required`),
   [RELEASE.v0_7_0]: [],
   [RELEASE.v0_8_0]: [],
+  [RELEASE.v0_8_0_level11]: [],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
