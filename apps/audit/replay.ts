@@ -147,6 +147,8 @@ export class Replay {
     const { replies } = executor.execute(batch, digest);
     this.#onChange = null;
     for (const [index, statement] of statements) {
+      // A deferred statement is shown with the batch that executes it.
+      if (replies[index]?.status === "BUSY") continue;
       const sender = (requests[index] as Request).client;
       const refusal = refusalIn(replies[index]);
       // The sort is stable, so an APPLY comes before its changes.

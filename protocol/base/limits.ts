@@ -245,6 +245,15 @@ export const CHANGE_COST = 224;
 export const READ_BYTES_PER_COST = 16;
 /** Applies to bytes loaded from the replicated state, usually from disk. */
 export const LOADED_BYTES_PER_COST = 8;
+/**
+ * From level 12 on, a batch defers an account's further requests once it has done this much *work*, and all further
+ * requests once the accounts other than the busiest have done `BATCH_WORK_MAX` (server/service/batch-work.ts). Work is
+ * in cost units, so the costs of a request, a command and a byte now decide results. 10,000 small puts are about 3 Mi.
+ */
+export const ACCOUNT_WORK_MAX = 3 * MIB;
+export const BATCH_WORK_MAX = 4 * ACCOUNT_WORK_MAX;
+/** A leader fills these bounds only this far, which leaves room for the work that the requests do not show. */
+export const PROPOSED_WORK_SHARE = 3 / 4;
 /** Cost units per millisecond of work. For results, this equals 40 MB/s. */
 export const RESULTS_PACE = 10_000;
 /**

@@ -11,6 +11,7 @@
  * During a step, the core queries the driver through the functions that state/context.ts lists.
  */
 
+import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, assertNever, type Rejection, reject } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { STATUS_INSTANCES_MAX } from "../../protocol/base/limits.ts";
@@ -229,6 +230,13 @@ export class Core {
 
   get elapsedTime(): ElapsedTime {
     return this.#policy.elapsedTime;
+  }
+
+  servesOthersThan(account: Digest): boolean {
+    return this.#policy.servesOthersThan(
+      account,
+      this.#ordering.chain.running.round.proposal?.candidate.batch.requests,
+    );
   }
 
   get lastDecided(): number {

@@ -443,7 +443,7 @@ export class Driver {
       return;
     }
     const { batch, outcome, tookUs, raised } = executed;
-    const { replies, work, pausesMs, revoked, move } = outcome;
+    const { replies, deferred, full, work, pausesMs, revoked, move } = outcome;
     const { instance, timestampMs, requests } = batch;
     this.steps.executed(instance);
     this.#replies.note(replies, this.#gateway);
@@ -456,7 +456,16 @@ export class Driver {
     this.#revocations.executed(revoked);
     this.#parts.heap?.executed(this, this.heldBytes);
     const costs = resultCosts(replies, instance, work);
-    this.#step({ type: "executed", instance, tookUs, timestampMs, costs, pausesMs: pausesMs ?? undefined });
+    this.#step({
+      type: "executed",
+      instance,
+      tookUs,
+      timestampMs,
+      costs,
+      pausesMs: pausesMs ?? undefined,
+      deferred,
+      full,
+    });
     if (move !== null) this.#step({ type: "move", instance, leader: move });
     this.#viewTransition.leaveIfOver();
   }

@@ -19,7 +19,7 @@ export function buildAnswering(parts: IntakeParts, replica: ServingReplica): Ans
   const replies = new Replies(parts, replica);
   const refusals = new Refusals(parts, replies, counts);
   // Reads and watches share one allowance of time for each account.
-  const pauses = new ReadPauses(parts.clock);
+  const pauses = new ReadPauses(parts.clock, (account) => replica.core.servesOthersThan(account));
   const watches = new Watches(parts, replica, replies, pauses);
   const reads = new ReadScheduler(parts, replica, { counts, replies, refusals, watches, pauses });
   return { counts, replies, refusals, watches, reads };

@@ -57,6 +57,8 @@ export interface ServingReplica extends WatchedReplica {
     /** W other members are far ahead. */
     readonly behind: boolean;
     readonly leads: boolean;
+    /** Whether another account's request is being ordered, or awaits execution. */
+    servesOthersThan(account: Digest): boolean;
     readonly queue: Pick<
       RequestQueue,
       "room" | "askedAgain" | "receivedDirectly" | "find" | "capacity" | "eligibleOf"

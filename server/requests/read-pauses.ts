@@ -10,6 +10,8 @@
  *  3. The exception is a lone large reader that reads sequentially, as a list does, while the others are served only
  *     occasionally. Its pause grows with their rate of commands. Batches are no measure: under load they grow larger
  *     and rarer.
+ *  4. After any long read, its client also *yields*: it pauses while another's request is being ordered, for up to
+ *     `YIELD_TIMES` the read's duration. So even the first write after a quiet time waits for only one such read.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
@@ -20,6 +22,9 @@ import type { Clock } from "../ports/clock.ts";
  * quorum.
  */
 const PAUSE_TIMES = 10;
+const YIELD_TIMES = 10;
+/** Shorter reads are bounded well enough by the budget of a pass. */
+const YIELDING_US_MIN = 2_000;
 const FREE_COST = 4 * REQUEST_COST;
 /** A read counts as much smaller if the large one costs this many times more. */
 const SMALL_READ_DIVISOR = 4;
@@ -93,14 +98,17 @@ export class ReadPauses {
   readonly #readers = new LastTwo();
   readonly #largeReaders = new LastTwo();
   readonly #untilUs = new Map<Digest, number>();
+  readonly #yieldsUntilUs = new Map<Digest, number>();
+  readonly #ordersForOthers: (client: Digest) => boolean;
   /** A ring with the times of the latest ordered commands and small reads. */
   readonly #activityUs = new Float64Array(BUSY_COUNT).fill(Number.NEGATIVE_INFINITY);
   #activityAt = 0;
   /** Of the latest large reads that could have a reduced pause, oldest first. */
   readonly #durationsUs: number[] = [];
 
-  constructor(clock: Pick<Clock, "nowUs">) {
+  constructor(clock: Pick<Clock, "nowUs">, ordersForOthers = (_client: Digest) => false) {
     this.#clock = clock;
+    this.#ordersForOthers = ordersForOthers;
   }
 
   ordered(requests: readonly Ordered[], accountOf = (client: Digest) => client): void {
@@ -122,6 +130,7 @@ export class ReadPauses {
     }
     this.#largeReaders.served(client, sinceUs, cost);
     const durationUs = this.#clock.nowUs() - sinceUs;
+    if (durationUs >= YIELDING_US_MIN) this.#yield(client, sinceUs + durationUs, durationUs);
     const tookUs = Math.min(durationUs, (2 * cost * 1_000) / RESULTS_PACE);
     const pauseUs = Math.min(PAUSE_TIMES * tookUs, DEBT_MS_MAX * 1_000);
     const delayed = ({ atUs, cost: theirs }: Served): boolean =>
@@ -132,6 +141,12 @@ export class ReadPauses {
     const isWhole = !isSequential || sinceUs - this.#largeReaders.otherThan(client).atUs < computeWindowUs(durationUs);
     const share = isWhole ? 1 : this.#measureDemand(sinceUs - computeWindowUs(this.#smoothDuration(durationUs)));
     this.impose(client, tookUs + share * pauseUs, sinceUs);
+  }
+
+  #yield(client: Digest, nowUs: number, durationUs: number): void {
+    for (const [each, untilUs] of this.#yieldsUntilUs) if (untilUs <= nowUs) this.#yieldsUntilUs.delete(each);
+    const untilUs = nowUs + Math.min(YIELD_TIMES * durationUs, DEBT_MS_MAX * 1_000);
+    this.#yieldsUntilUs.set(client, Math.max(untilUs, this.#yieldsUntilUs.get(client) ?? 0));
   }
 
   /** A page that was preempted would otherwise get a window so long that occasional writes fill it. */
@@ -158,7 +173,13 @@ export class ReadPauses {
 
   /** The end of the client's pause, or null if it may be served now. */
   endUs(client: Digest): number | null {
-    const untilUs = this.#untilUs.get(client);
+    const pausedUntilUs = this.#ifAhead(this.#untilUs.get(client));
+    if (pausedUntilUs !== null) return pausedUntilUs;
+    const yieldsUntilUs = this.#ifAhead(this.#yieldsUntilUs.get(client));
+    return yieldsUntilUs !== null && this.#ordersForOthers(client) ? yieldsUntilUs : null;
+  }
+
+  #ifAhead(untilUs: number | undefined): number | null {
     return untilUs !== undefined && untilUs > this.#clock.nowUs() + TIMER_US ? untilUs : null;
   }
 }

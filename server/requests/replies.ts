@@ -99,7 +99,8 @@ export class Replies {
     let collected: (OrderedReply | null)[] | null = null;
     for (let place = 0; place < replies.length; place++) {
       const reply = replies[place] as OrderedReply;
-      if (!this.#parts.hooks.maySend(reply, { repeated: false })) continue;
+      // A deferred request waits in the queue again. BUSY would make its client pause, and repeat it to all.
+      if (reply.status === "BUSY" || !this.#parts.hooks.maySend(reply, { repeated: false })) continue;
       if (this.#isCollected(reply, envelopes[place])) {
         collected ??= new Array<OrderedReply | null>(replies.length).fill(null);
         collected[place] = reply;

@@ -5,6 +5,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import {
+  BATCH_WORK_MAX,
   BYTES_PER_COST,
   COMMAND_COST,
   FRAME_BYTES_MAX,
@@ -14,6 +15,7 @@ import { countCommands, uncountedCommands } from "../../protocol/ordering/comman
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
+import type { FoundWork } from "./batch-work.ts";
 import type { Charges } from "./charges.ts";
 import type { Resource, Service } from "./contract.ts";
 import { mayDoAll, missingRight, permits } from "./rights/grants.ts";
@@ -43,6 +45,12 @@ const FORBIDDEN_BYTES_PER_MS = 20;
 /** Log bytes per request, excluding its commands. */
 const REQUEST_OVERHEAD_BYTES = 128;
 
+/**
+ * The work of one unit of a service's own cost. A service counts `RESULTS_PACE` units in a millisecond, so an account's
+ * bound is about 80 ms.
+ */
+const WORK_PER_SERVICE_COST = 4;
+
 /** All commands of a batch share one object, so a service must not keep it. */
 export interface Context {
   readonly instance: number;
@@ -67,6 +75,12 @@ export class CommandRunner {
   readonly #charges: Charges;
   readonly #level: () => number;
   #queryCost = 0;
+  readonly #found = { work: 0, localWork: 0 };
+  /** The cost that the service has reported since `takeWork`, and what its accesses to the state add. */
+  #reportedCost = 0;
+  #accessCost = 0;
+  /** `RequestBounds.work` at the last `takeWork`. */
+  #takenWork = 0;
 
   constructor({ service, state, charges, level }: Parts) {
     this.#service = service;
@@ -77,6 +91,25 @@ export class CommandRunner {
 
   get queryCost(): number {
     return this.#queryCost;
+  }
+
+  /** Call after the service's `beginBatch`. */
+  beginBatch(): void {
+    this.#reportedCost = this.#accessCost = 0;
+    this.#takenWork = this.#service.requestBounds?.work() ?? 0;
+  }
+
+  /** The work since the last call, which includes joint writes. The result is valid until the next call. */
+  takeWork(): FoundWork {
+    const found = this.#found;
+    const work = this.#service.requestBounds?.work() ?? null;
+    // A subclass of the store may report the cost of its own commands.
+    found.work =
+      work === null ? WORK_PER_SERVICE_COST * this.#reportedCost : Math.max(work - this.#takenWork, this.#reportedCost);
+    found.localWork = work === null ? WORK_PER_SERVICE_COST * this.#accessCost : 0;
+    this.#takenWork = work ?? 0;
+    this.#reportedCost = this.#accessCost = 0;
+    return found;
   }
 
   /** See `Executor.query`. */
@@ -133,7 +166,7 @@ export class CommandRunner {
       const forbidden = this.#refusalFor(rights, command, context.replyFull ? null : request.client);
       const result = forbidden ?? this.#service.execute(command, context);
       if (forbidden) forbiddenBytes += command.length;
-      else cost += Math.max(this.#service.executionCost ?? 0, meters ? this.#unpaidAccess(command, result) : 0);
+      else cost += this.#costOfLast(meters ? this.#unpaidAccess(command, result) : 0);
       left -= result.length;
       results[done++] = result;
     }
@@ -144,6 +177,15 @@ export class CommandRunner {
       this.#charges.pause(request.client, (REQUEST_OVERHEAD_BYTES + forbiddenBytes) / FORBIDDEN_BYTES_PER_MS);
     }
     return encodeResults(results);
+  }
+
+  #costOfLast(accessCost: number): number {
+    // A negative or NaN cost must not cancel the work of other commands.
+    const reported = Math.max(this.#service.executionCost || 0, 0);
+    const cost = Math.max(reported, accessCost);
+    this.#reportedCost += Math.min(reported, BATCH_WORK_MAX);
+    this.#accessCost += cost - reported || 0;
+    return cost;
   }
 
   /**

@@ -101,8 +101,8 @@ export interface OrderedBatch {
   /** The id of the cluster. A cluster that was founded from a snapshot has a new one. */
   readonly cluster?: Digest | undefined;
   /**
-   * Includes requests that will not be executed: duplicates, and those that were cancelled, are too late or are not
-   * permitted.
+   * Includes requests that will not be executed: duplicates, and those that were cancelled, are too late, are not
+   * permitted, or are deferred to a later batch.
    */
   readonly requests: readonly OrderedRequest[];
 }
@@ -149,7 +149,9 @@ export interface ServiceHooks {
   readonly queryCost?: number | undefined;
   /**
    * The cost of the last `execute`. A client with costly commands waits longer until it is served again. The cost must
-   * be counted, not measured, so that it is the same on every replica.
+   * be counted, not measured, so that it is the same on every replica: from level 12 on, it decides which requests a
+   * batch defers. Include the accesses to the state if a command can make many, because the library's own count of
+   * them may depend on your caches, and so cannot defer a request.
    */
   readonly executionCost?: number | undefined;
   /**

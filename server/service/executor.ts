@@ -1,10 +1,10 @@
 /**
- * Executes decided batches (protocol section 3 and section 4 step 5). Every request gets an answer, and is executed at
- * most once, as the client table decides. The same history gives the same state, byte for byte, on every replica and
- * after every restart, however the instances were divided into groups.
+ * Executes decided batches (protocol section 3 and section 4 step 5). Every request gets an answer unless it is
+ * deferred (batch-work.ts), and is executed at most once, as the client table decides. The same history gives the same
+ * state, byte for byte, on every replica and after every restart, however the instances were divided into groups.
  */
 
-import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
+import { type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { BYTES_PER_COST, LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
@@ -16,6 +16,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import { LOW_DISK, LOW_MEMORY } from "../../protocol/ordering/space-report.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { GovernedState } from "./administration/governed-state.ts";
+import { BatchWork } from "./batch-work.ts";
 import type { Answer, BatchPlace } from "./clients/client-records.ts";
 import type { Context } from "./command-runner.ts";
 import type { ExecutorOptions } from "./executor-options.ts";
@@ -47,8 +48,12 @@ interface MutablePlace extends BatchPlace {
 
 /** What a batch means for the rest of the replica. */
 export interface BatchOutcome {
-  /** One for each request, in order. */
+  /** One for each request, in order. That of a deferred request has the status BUSY, and is not sent. */
   readonly replies: OrderedReply[];
+  /** The digests of the deferred requests. Null if there are none. */
+  readonly deferred: ReadonlySet<Digest> | null;
+  /** See `BatchWork.full`. */
+  readonly full: ReadonlyMap<Digest, number> | null;
   /** The extra cost per client, beyond the cost of its requests. Null if there is none. */
   readonly work: ReadonlyMap<Digest, number> | null;
   readonly pausesMs: ReadonlyMap<Digest, number> | null;
@@ -122,7 +127,7 @@ export class Executor {
    * @throws QuorateError LEVEL_UNKNOWN, before anything is executed, if the batch raises the level to an unknown one
    */
   execute(batch: Batch, digest: Digest): BatchOutcome {
-    const { charges, clients, level, membership, space } = this.#parts;
+    const { charges, clients, commands, level, membership, space } = this.#parts;
     const { instance, timestampMs, requests, upgrade } = batch;
     if (upgrade !== undefined) level.requireKnown(upgrade);
     assert(instance === this.#applied.instance + 1, "batches are executed in order, each once");
@@ -141,11 +146,24 @@ export class Executor {
     };
     const replies: OrderedReply[] = [];
     const revoked: Digest[] = [];
-    const room = new ResultRoom(this.level, (client) => this.governed.accountOf(client));
+    const accountOf = (client: Digest): Digest => this.governed.accountOf(client);
+    const room = new ResultRoom(this.level, accountOf);
+    const batchWork = new BatchWork({ level: this.level, instance }, accountOf);
+    let deferred: Set<Digest> | null = null;
     this.#beginBatch(batch);
+    commands.beginBatch();
     for (const request of requests) {
       if (reconfigures(request)) {
         replies.push({ request, ...clients.answerOf(membership.execute(batch, request), instance) });
+        place.index += 1;
+        continue;
+      }
+      // A space report is cheap, and must take effect under any load.
+      const account = space.isNext(request) ? null : batchWork.accountOf(request);
+      if (account !== null && batchWork.defers(request, account)) {
+        deferred ??= new Set();
+        deferred.add(request.digest);
+        replies.push({ request, ...clients.answerOf(EMPTY, instance), status: "BUSY" });
         place.index += 1;
         continue;
       }
@@ -154,14 +172,17 @@ export class Executor {
         for (const client of this.#release(this.#unreleased.splice(0), place)) revoked.push(client);
       }
       if (result) room.add(result.length);
-      replies.push({ request, status, instance: at, resultDigest, result });
+      const reply = { request, status, instance: at, resultDigest, result };
+      if (account !== null) batchWork.count(reply, account, commands.takeWork());
+      replies.push(reply);
       place.index += 1;
     }
-    for (const reply of replies) if (reply.request.kind !== "ordered") this.#chargeRepeatable(reply);
+    for (const reply of replies)
+      if (reply.request.kind !== "ordered" && reply.status !== "BUSY") this.#chargeRepeatable(reply);
     this.#endBatch(timestampMs);
     this.#applied = { instance, digest, timestampMs };
     const move = this.#moves.splice(0).at(-1) ?? null;
-    return { replies, work: charges.work, pausesMs: charges.pausesMs, revoked, move };
+    return { replies, deferred, full: batchWork.full, work: charges.work, pausesMs: charges.pausesMs, revoked, move };
   }
 
   rightsOf(client: Digest): Rights | null {

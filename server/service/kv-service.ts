@@ -187,6 +187,7 @@ export class KvService implements Service {
     begin: () => this.#meter.beginRequest(),
     end: () => this.#meter.endRequest(),
     defers: (bytes) => !this.#meter.takesCommand(bytes, isPlain),
+    work: () => (this.#level() >= SINCE.requestBounds ? this.#meter.work : null),
   };
 
   get revision(): number {

@@ -26,6 +26,8 @@ export interface RequestBounds {
   end(): void;
   /** Called once for each. True if it gets `deferred`, because those before it have done all that one request may. */
   defers(command: Uint8Array): boolean;
+  /** The work of the batch so far that its commands' size does not show, in cost units. Null if it is not counted. */
+  work(): number | null;
 }
 
 /**

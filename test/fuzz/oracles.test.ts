@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched } from "../support/soak.ts";
 import { setMemosVerified } from "../support/verified-memos.ts";
+import { LOADS } from "./oracles/loads.ts";
 import type { Report } from "./oracles/report.ts";
 import { ORACLES, type Oracle } from "./oracles/table.ts";
 
@@ -24,12 +25,17 @@ test("reads, screening and restarts change no reply and no stored entry", OPTION
   expect(report.namesIn("restarts")).toEqual(expect.arrayContaining(["saved index none", "saved index used"]));
 });
 
-test("no input makes a replica load, allocate or throw far more than a full request of puts", OPTIONS, async () => {
-  const report = await search(ORACLES.counts, searched(3_000, 300));
-  expect(report.findings).toEqual([]);
-  expect(report.namesIn("outcomes")).toContain("txn");
-  expect(report.reached.get("runs in full size")).toBeGreaterThan(0);
-});
+test(
+  "no input, batch or sustained load makes a replica load, allocate or throw beyond its bound",
+  OPTIONS,
+  async () => {
+    const report = await search(ORACLES.counts, searched(3_000, 300));
+    expect(report.findings).toEqual([]);
+    expect(report.namesIn("outcomes")).toContain("txn");
+    expect(report.reached.get("runs in full size")).toBeGreaterThan(0);
+    expect(report.namesIn("loads")).toEqual(expect.arrayContaining([...LOADS]));
+  },
+);
 
 test("neither repeated inputs nor a start take memory that the replica does not count", OPTIONS, async () => {
   const report = await search(ORACLES.heap, searched(200, 12));

@@ -55,7 +55,7 @@ export function buildIntake(
   const serving: ServingReplica = {
     notary: { answer: () => null },
     space: { diskFull: false, refusesGrowth: () => null },
-    core: { behind: false, leads: false, queue: EMPTY_QUEUE },
+    core: { behind: false, leads: false, servesOthersThan: () => false, queue: EMPTY_QUEUE },
     readiness: { draining: false, answersReads: true, answersLocalReads: false, admits: () => true },
     wakeUp: { by: () => undefined },
     input: () => fail("an ordered request"),

@@ -6,7 +6,8 @@
  * 1. A request gives each leader one budget of time, for all its regencies and turns together. No proposal, decision or
  *    debt renews it.
  * 2. Only the number of accounts, this replica's own disk, the distance to a correct member, and the overruns of f
- *    other leaders extend it. If the acting leader is faulty, one of those is correct.
+ *    other leaders extend it. If the acting leader is faulty, one of those is correct. So do full batches,
+ *    but only one for each request that may be ahead of it.
  * 3. A replica that lags first decides what was provable at the expiry, and no more.
  */
 
@@ -40,6 +41,8 @@ export interface Backstopped {
   readonly request: object;
   readonly confirmedUs: number;
   readonly place: Place;
+  /** The batches that have reached a bound on work since it became urgent. */
+  readonly fullBatches?: number;
 }
 
 export interface Situation {
@@ -71,6 +74,16 @@ export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, pl
   return TIMES_T.backstop * requestTimeoutUs + largest * REQUEST_BYTES_MAX * usPerByte + 2 * allowanceUs + slotsUs;
 }
 
+/** The bound on work may let each request that is ahead fill a batch, which a batch for other accounts follows. */
+function fullBatchesUs(
+  { requestTimeoutUs }: BackstopSettings,
+  place: Place,
+  count: number,
+  allowanceUs: number,
+): number {
+  return Math.min(count, place.accounts * place.rank) * (TIMES_T.fullBatch * requestTimeoutUs + allowanceUs);
+}
+
 export class Backstop {
   readonly #settings: BackstopSettings;
   readonly #f: number;
@@ -94,9 +107,11 @@ export class Backstop {
     for (const [leader, { untilUs }] of this.#overruns) if (untilUs <= nowUs) this.#overruns.delete(leader);
     const granted = this.#grantedTimes(acting);
     let expired = false;
-    for (const { request, confirmedUs, place } of confirmed) {
+    for (const { request, confirmedUs, place, fullBatches = 0 } of confirmed) {
       const timer = this.#timerOf(request, acting);
-      const plainUs = backstopUs(this.#settings, { ...place, accounts: this.#accounts }, allowanceUs);
+      const among = { ...place, accounts: this.#accounts };
+      const plainUs =
+        backstopUs(this.#settings, among, allowanceUs) + fullBatchesUs(this.#settings, among, fullBatches, allowanceUs);
       // The cap keeps an outage from counting as a slow cluster.
       timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#checkedUs));
       const times = timer.waitedUs / plainUs;

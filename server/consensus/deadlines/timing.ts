@@ -24,6 +24,8 @@ export const TIMES_T = {
    * after it.
    */
   largeSlot: 3,
+  /** What a backstop allows for a batch that has reached a bound on work. */
+  fullBatch: 1,
   /** The leader serves an urgent request although its account has debts. */
   debtsWaived: BACKSTOP + 3,
   /** An account's oldest request is forwarded to all members. */

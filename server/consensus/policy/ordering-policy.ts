@@ -108,6 +108,13 @@ export class OrderingPolicy implements Policy, Listener {
     return nowUs - sentUs >= apartUs && repeats.tryAnswer(to, bytes, sentUs);
   }
 
+  /** Whether another account's request can be proposed, is in `proposed`, or awaits execution. */
+  servesOthersThan(account: Digest, proposed: readonly Request[] = []): boolean {
+    const isOther = ({ client }: Request): boolean => this.#queue.accounts.of(client) !== account;
+    if (this.#queue.hasOthersThan(account, this.#context.nowUs)) return true;
+    return proposed.some(isOther) || this.#executing.some((requests) => requests.some(isOther));
+  }
+
   // ---- events
 
   onDecision(decided: RunningInstance, candidate: Candidate): void {
@@ -142,10 +149,10 @@ export class OrderingPolicy implements Policy, Listener {
     return leader === self || clocks.tells(leader) || level() >= SINCE.leaderMovesTime;
   }
 
-  executed({ tookUs, timestampMs, costs, pausesMs }: InputOf<"executed">): void {
+  executed({ tookUs, timestampMs, costs, pausesMs, deferred, full }: InputOf<"executed">): void {
     this.#context.executionUs = tookUs;
     const requests = this.#executing.shift() ?? [];
-    this.#queue.executed({ requests, timestampMs, costs, pausesMs }, this.#context.nowUs);
+    this.#queue.executed({ requests, timestampMs, costs, pausesMs, deferred, full }, this.#context.nowUs);
   }
 
   onDecisionWanted(): void {

@@ -11,13 +11,21 @@
  *    first.
  * 4. In a round of large requests, the earliest backstop goes first. Debts delay an urgent request only for part of its
  *    backstop.
+ * 5. Accounts that have reached their bound on work are left out of the next batch if others wait, but not of two in a
+ *    row. That batch is an additional one, for which the deadlines allow (deadlines/backstop.ts).
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { BATCH_WORK_MAX, PROPOSED_WORK_SHARE } from "../../../protocol/base/limits.ts";
 import type { Admission } from "./admission.ts";
 import { type BatchLimits, fillBatch, type Shares } from "./batch-filling.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
+import { putPassedOverFirst } from "./deferrals.ts";
 
 const LAST_SERVED = { small: "smallServedUs", large: "largeServedUs" } as const;
+
+const PROPOSED_COST_MAX = PROPOSED_WORK_SHARE * BATCH_WORK_MAX;
+
+type Accounts = Pick<ReadonlySet<Digest>, "has">;
 
 export class BatchChoice {
   readonly #clients: Map<Digest, ClientQueue>;
@@ -28,6 +36,9 @@ export class BatchChoice {
   #smallWasServed = false;
   #largeWasServed = false;
   #smallFirst = false;
+  /** The accounts that have reached their bound on work since the last batch was taken. */
+  #full: Accounts | null = null;
+  #fullWereLeftOut = false;
 
   constructor(clients: Map<Digest, ClientQueue>, admission: Admission, shares: Shares) {
     this.#clients = clients;
@@ -42,11 +53,27 @@ export class BatchChoice {
     this.#alone = null;
     this.#smallWasServed = this.#largeWasServed = false;
     this.#smallFirst = true;
+    this.#full = null;
+  }
+
+  /** Call with the accounts that have reached their bound on work, and the cost that would have fitted. */
+  filled(full: ReadonlyMap<Digest, number>): void {
+    if (full.size > 0) this.#full = full;
+    for (const [account, cost] of full) {
+      const queue = this.#clients.get(account);
+      if (queue) queue.fittingCost = cost;
+    }
   }
 
   /** `clients` is the number of clients with pending requests. */
-  take(limits: BatchLimits, clients: number): PendingRequest[] {
-    const taken = this.#choose(limits, clients);
+  take(given: BatchLimits, clients: number): PendingRequest[] {
+    const limits = { ...given, costMax: Math.min(given.costMax ?? PROPOSED_COST_MAX, PROPOSED_COST_MAX) };
+    const full = this.#fullWereLeftOut ? null : this.#full;
+    this.#full = null;
+    const others = full ? this.#fair(limits, this.#sharesFor(limits, clients), limits.bytesMax, full) : [];
+    this.#fullWereLeftOut = others.length > 0;
+    const taken = this.#fullWereLeftOut ? others : this.#choose(limits, clients);
+    putPassedOverFirst(taken);
     // Small requests go next, so that a series of oversized ones cannot starve them (invariant 3).
     if ((taken[0]?.request.bytes.length ?? 0) > limits.bytesMax) this.#smallFirst = true;
     return taken;
@@ -63,11 +90,7 @@ export class BatchChoice {
     const alone = this.#alone;
     this.#alone = null;
     if (alone?.state === "waiting") return [alone];
-    const costMaxEach = this.#shares.costMaxEach(this.#clients, this.#admission, limits.sharedBytes);
-    // Clients over their work budget get a lower limit, because the median would not limit them if they are the
-    // majority.
-    const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(clients));
-    const share = (queue: ClientQueue): number | null => (queue.debtor ? costMaxOfDebtor : costMaxEach);
+    const share = this.#sharesFor(limits, clients);
     const small = this.#smallFirst ? this.#fair(limits, share, limits.bytesMax) : [];
     this.#smallFirst = false;
     if (small.length > 0) return small;
@@ -83,14 +106,23 @@ export class BatchChoice {
     return taken.length > 0 ? taken : this.#fair({ ...limits, requestsMax: 1 }, () => null);
   }
 
+  #sharesFor(limits: BatchLimits, clients: number): (queue: ClientQueue) => number | null {
+    const costMaxEach = this.#shares.costMaxEach(this.#clients, this.#admission, limits.sharedBytes);
+    // Clients over their work budget get a lower limit, because the median would not limit them if they are the
+    // majority.
+    const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(clients));
+    return (queue) => (queue.debtor ? costMaxOfDebtor : costMaxEach);
+  }
+
   #fair(
     limits: BatchLimits,
     share: (queue: ClientQueue) => number | null,
     requestBytesMax = Number.POSITIVE_INFINITY,
+    leftOut?: Accounts,
   ): PendingRequest[] {
     const lanes: ClientLane[] = [];
     for (const queue of this.#clients.values()) {
-      if (queue.seen === 0 || queue.paidUs > limits.nowUs) continue;
+      if (queue.seen === 0 || queue.paidUs > limits.nowUs || leftOut?.has(queue.account)) continue;
       lanes.push(queue.lane(share(queue), requestBytesMax));
     }
     const { taken, alone, served } = fillBatch(lanes, limits);

@@ -1,5 +1,6 @@
 /** The pending requests of one account in order of arrival (protocol sections 4.1 and 8). */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { ACCOUNT_WORK_MAX, PROPOSED_WORK_SHARE } from "../../../protocol/base/limits.ts";
 import { countCommands } from "../../../protocol/ordering/command-count.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -31,6 +32,10 @@ export interface PendingRequest extends Charged {
   readonly urgentUs: number | null;
   /** Null until it is urgent. */
   readonly place: Place | null;
+  /** The number of full batches that had been executed when it became urgent. */
+  readonly fullBatchesBefore: number;
+  /** A batch has deferred it, so a decision no longer removes it (deferrals.ts). */
+  readonly deferred: boolean;
   /** The client resent the request, so it is still waiting for the reply. */
   readonly asked: boolean;
   /** W other members have forwarded it. */
@@ -40,6 +45,8 @@ export interface PendingRequest extends Charged {
   /** Members that forwarded it or sent a HAVE. */
   readonly had: ReadonlySet<ReplicaId>;
 }
+
+const PROPOSED_COST_MAX = PROPOSED_WORK_SHARE * ACCOUNT_WORK_MAX;
 
 export class ClientQueue {
   readonly account: Digest;
@@ -73,6 +80,13 @@ export class ClientQueue {
   credit = 0;
   /** The cost that the client may still add to a batch. What is left carries over. */
   budget = 0;
+  /**
+   * A fair batch takes no further request once it has this cost, because execution would defer it. As in a congestion
+   * window, it falls when the account reaches its bound on work, and grows by the cost of each executed request.
+   */
+  fittingCost = PROPOSED_COST_MAX;
+  /** Since when batches have deferred its requests, and executed none. */
+  passedOverUs: number | null = null;
   readonly fills = emptyFills();
 
   constructor(account: Digest, paidUs: number) {
@@ -131,6 +145,18 @@ export class ClientQueue {
     if (this.#skippedCost > this.cost || (this.head > 256 && this.head * 2 > entries.length)) this.#compact();
   }
 
+  executed({ cost }: PendingRequest): void {
+    this.fittingCost = Math.min(PROPOSED_COST_MAX, this.fittingCost + cost);
+    this.passedOverUs = null;
+  }
+
+  /** Call after entries have returned, which were pushed out of order. */
+  sort(byArrival: (a: PendingRequest, b: PendingRequest) => number): void {
+    this.#compact();
+    (this.entries as PendingRequest[]).sort(byArrival);
+    this.urgent &&= new Set([...this.urgent].sort((a, b) => (a.urgentUs ?? 0) - (b.urgentUs ?? 0) || byArrival(a, b)));
+  }
+
   #compact(): void {
     const { entries } = this;
     let kept = 0;
@@ -168,6 +194,7 @@ export class ClientLane implements Lane<PendingRequest> {
   readonly #bounded: boolean;
   readonly #urgent: PendingRequest[] | null;
   #at: number;
+  #takenCost = 0;
 
   constructor(queue: ClientQueue, bounded: boolean, requestBytesMax = Number.POSITIVE_INFINITY) {
     this.queue = queue;
@@ -186,6 +213,7 @@ export class ClientLane implements Lane<PendingRequest> {
   }
 
   next(): PendingRequest | undefined {
+    if (this.#takenCost > this.queue.fittingCost) return undefined;
     const entry = this.#urgent?.at(-1) ?? this.#nextOrdinary();
     if (!entry || entry.request.bytes.length > this.#requestBytesMax) return undefined;
     return !this.#bounded || entry.cost <= this.queue.budget ? entry : undefined;
@@ -201,6 +229,7 @@ export class ClientLane implements Lane<PendingRequest> {
 
   advance(): void {
     const cost = (this.#urgent?.pop() ?? this.queue.entries[this.#at++])?.cost ?? 0;
+    this.#takenCost += cost;
     if (this.#bounded) this.queue.budget = Math.max(0, this.queue.budget - cost);
   }
 }

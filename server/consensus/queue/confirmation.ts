@@ -16,15 +16,16 @@ export interface Confirmed extends Backstopped {
   readonly sinceUs: number;
 }
 
-/** A confirmed request is urgent, so only those are examined. */
-export function confirmedIn(queues: Iterable<ClientQueue>): Confirmed[] {
+/** A confirmed request is urgent, so only those are examined. `fullBatchesNow` counts all full batches so far. */
+export function confirmedIn(queues: Iterable<ClientQueue>, fullBatchesNow: number): Confirmed[] {
   const confirmed: Confirmed[] = [];
   for (const { urgent, paidUs } of queues) {
-    for (const { request, arrivedUs, witnessedUs, announcedUs, place, state } of urgent ?? []) {
+    for (const { request, arrivedUs, witnessedUs, announcedUs, place, state, fullBatchesBefore } of urgent ?? []) {
       // A correct leader may not propose an unseen or barred request either, so it cannot be blamed for one.
       if (witnessedUs === null || announcedUs === null || !place || state === "unseen" || state === "barred") continue;
       const confirmedUs = Math.max(witnessedUs, announcedUs);
-      confirmed.push({ request, arrivedUs, confirmedUs, sinceUs: Math.max(confirmedUs, paidUs), place });
+      const fullBatches = fullBatchesNow - fullBatchesBefore;
+      confirmed.push({ request, arrivedUs, confirmedUs, sinceUs: Math.max(confirmedUs, paidUs), place, fullBatches });
     }
   }
   return confirmed;

@@ -28,7 +28,8 @@ import type { InputOf, ResultCosts } from "../state/contract.ts";
 /** Smaller results are covered by the request's own cost. */
 const SMALL_RESULT_BYTES = 4 * 1024;
 
-export interface ExecutedBatch extends Pick<InputOf<"executed">, "timestampMs" | "costs" | "pausesMs"> {
+export interface ExecutedBatch
+  extends Pick<InputOf<"executed">, "timestampMs" | "costs" | "pausesMs" | "deferred" | "full"> {
   readonly requests: readonly Request[];
 }
 

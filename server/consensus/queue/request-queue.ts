@@ -13,6 +13,7 @@
  * 6. For fairness, a client is an account (section 8, "Accounts"). After each executed batch, every entry is in the
  *    queue of its current account, or of its last if it has lost its parent, so replicas agree on whose debts delay it.
  * 7. A confirmed request stays until it is decided, settled or barred, or its client has equivocated.
+ * 8. A request that its batch defers is pending again, as if it had not been decided (deferrals.ts).
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -27,6 +28,7 @@ import { type BatchLimits, Shares } from "./batch-filling.ts";
 import { ClientQueue, costOf, isIdle, type PendingRequest } from "./client-queue.ts";
 import { blamedSinceUs, type Confirmed, confirmedIn, type Judging } from "./confirmation.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
+import { byArrival, DecidedUnseen } from "./deferrals.ts";
 import { FairTime } from "./fair-time.ts";
 import { type Holding, keepNewest } from "./holders.ts";
 import { type ForwardingTimes, OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
@@ -54,8 +56,9 @@ export class RequestQueue {
   #arrivals = new Set<OwnedRequest>();
   /** The commands of all entries, in any state. */
   #heldCommands = 0;
-  /** Requests that were decided before this replica received them, and are not executed yet. */
-  readonly #decidedUnseen = new Map<Digest, { asked: boolean }>();
+  readonly #decidedUnseen = new DecidedUnseen();
+  /** The number of executed batches that reached a bound on work. */
+  #fullBatches = 0;
   readonly #spent = new Set<Digest>();
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
@@ -140,6 +143,12 @@ export class RequestQueue {
     return this.#debts.paidUs(client) > nowUs ? 0 : this.pendingOf(client);
   }
 
+  hasOthersThan(account: Digest, nowUs: number): boolean {
+    for (const [other, { seen, paidUs }] of this.#clients)
+      if (other !== account && seen > 0 && paidUs <= nowUs) return true;
+    return false;
+  }
+
   pendingOf(client: Digest): number {
     return this.#clients.get(client)?.seen ?? 0;
   }
@@ -192,7 +201,9 @@ export class RequestQueue {
     if (known && !replaces) return false;
     if (known) this.#drop(known);
     // Its decision has passed, so nothing would remove this copy (invariant 2).
-    if (this.#decidedUnseen.has(request.digest)) return false;
+    const decided = this.#decidedUnseen.get(request.digest);
+    if (decided) decided.offered = true;
+    if (decided) return false;
     const queue = this.#queueOf(request.client);
     const cost = costOf(request);
     const entry: PendingRequest = {
@@ -214,21 +225,27 @@ export class RequestQueue {
       witnessedUs: null,
       urgentUs: null,
       place: null,
+      fullBatchesBefore: 0,
+      deferred: (known?.deferred ?? false) || this.#decidedUnseen.awaits(request.digest),
       asked: false,
       vouched: false,
       holders: NO_HOLDERS,
       had: NOBODY,
     };
-    this.#byKey.set(request.key, entry);
-    this.#byDigest.set(request.digest, entry);
-    this.#joinQueue(entry);
-    this.#arrivals.add(entry);
-    this.#states.count(entry, 1);
-    assert(this.#byKey.size === this.#byDigest.size, "a request has one entry");
+    this.#enter(entry);
     this.#heldCommands += entry.commands;
     packIfCrowded(request, this.#heldCommands);
     this.#hide(entry);
     return true;
+  }
+
+  #enter(entry: PendingRequest): void {
+    this.#byKey.set(entry.request.key, entry);
+    this.#byDigest.set(entry.request.digest, entry);
+    this.#joinQueue(entry);
+    this.#arrivals.add(entry);
+    this.#states.count(entry, 1);
+    assert(this.#byKey.size === this.#byDigest.size, "a request has one entry");
   }
 
   #queueOf(client: Digest): ClientQueue {
@@ -354,8 +371,9 @@ export class RequestQueue {
       const queue = this.#clients.get(account);
       if (queue) queue.orderedUs = nowUs;
       // The client's own copy may still arrive before execution, and `add` must then reject it.
-      if (!entry) this.#decidedUnseen.set(request.digest, { asked: false });
-      else if (entry.state !== "decided") this.#leave(entry);
+      if (!entry) this.#decidedUnseen.decided(request.digest);
+      else if (entry.deferred && entry.state === "waiting") this.#states.moveTo(entry, "proposed");
+      else if (!entry.deferred && entry.state !== "decided") this.#leave(entry);
     }
     this.#shares.decided(costs);
     this.#fairTime.decided({ cost, clients }, nowUs);
@@ -409,17 +427,47 @@ export class RequestQueue {
     }
     for (const request of batch.requests) {
       const entry = this.#byDigest.get(request.digest);
-      if (!entry) {
-        this.#decidedUnseen.delete(request.digest);
-        continue;
-      }
+      const isDeferred = batch.deferred?.has(request.digest) ?? false;
+      if (!entry) this.#decidedUnseen.executed(request.digest, isDeferred);
       // A request may be decided twice. A copy queued between the two decisions stays until `dropSettled`.
-      if (entry.state !== "decided") continue;
+      if (!entry || isDeferred || (entry.state !== "decided" && !entry.deferred)) continue;
+      entry.queue.executed(entry);
       this.#drop(entry);
       // More FORWARDs of it may be in transit, and must not queue it again.
       if (entry.holders.size > 0) this.markSpent(request.digest);
     }
+    if (batch.deferred) this.#putBack(batch.requests, batch.deferred, nowUs);
+    if (batch.full) this.#fullBatches++;
+    if (batch.full) this.#choice.filled(batch.full);
     if (this.#byKey.size <= batch.requests.length) this.#renewTables();
+  }
+
+  /** These were admitted once, so they need no room. */
+  #putBack(requests: readonly Request[], deferred: ReadonlySet<Digest>, nowUs: number): void {
+    const served = new Set(
+      requests.filter(({ digest }) => !deferred.has(digest)).map(({ client }) => this.accounts.of(client)),
+    );
+    const queues = new Set<ClientQueue>();
+    for (const digest of deferred) {
+      let entry = this.#byDigest.get(digest);
+      if (!entry) continue;
+      if (entry.state === "proposed" && entry.deferred) this.#states.moveTo(entry, "waiting");
+      else if (entry.state === "decided") {
+        // Its former queue may still hold the decided entry.
+        entry = { ...entry, queue: this.#queueOf(entry.request.client), state: "waiting" };
+        this.#enter(entry);
+        if (entry.urgentUs !== null) this.#urgent.add(entry);
+      }
+      entry.deferred = true;
+      if (this.#mustSign.has(entry.request.client)) this.#bar(entry);
+      this.#hide(entry);
+      queues.add(entry.queue);
+    }
+    for (const queue of queues) {
+      queue.sort(byArrival);
+      if (!served.has(queue.account)) queue.passedOverUs ??= nowUs;
+    }
+    if (queues.size > 0) this.#arrivals = new Set([...this.#arrivals].sort(byArrival));
   }
 
   /**
@@ -458,6 +506,7 @@ export class RequestQueue {
   makeUrgent(entry: OwnedRequest, nowUs: number): void {
     if (entry.urgentUs !== null || entry.state === "decided") return;
     entry.urgentUs = nowUs;
+    entry.fullBatchesBefore = this.#fullBatches;
     this.#urgent.add(entry);
     entry.place = entry.queue.placeOf(entry, this.#urgent.competing);
   }
@@ -478,7 +527,7 @@ export class RequestQueue {
   }
 
   confirmed(): Confirmed[] {
-    return confirmedIn(this.#urgent.queues);
+    return confirmedIn(this.#urgent.queues, this.#fullBatches);
   }
 
   /** Since when any account's oldest request could have been proposed, whether or not other members have it. */

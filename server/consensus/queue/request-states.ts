@@ -4,8 +4,9 @@
  * - `unseen`: this replica is cautious, and too few other members have the request (unseen.ts).
  * - `barred`: its client must sign, this copy has no signature, and fewer than W members have forwarded it. A signed
  *   copy replaces it.
- * - `proposed`: taken into a batch. It waits again if the regency changes before the decision.
- * - `decided`: in a decided batch, or dropped.
+ * - `proposed`: taken into a batch. It waits again if the regency changes before the decision. A request that
+ *   was deferred before stays in this state until its batch is executed.
+ * - `decided`: in a decided batch, or dropped. If the batch defers it, a new entry replaces it.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import type { PendingRequest } from "./client-queue.ts";

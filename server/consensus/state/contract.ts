@@ -40,6 +40,10 @@ export type Input =
       readonly costs: ResultCosts;
       /** Per-client pauses that apply even without competing clients. Each of these clients is also in `costs`. */
       readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
+      /** The digests of the requests that the batch had no work left for. They must be ordered again. */
+      readonly deferred?: ReadonlySet<Digest> | null | undefined;
+      /** Set if the batch reached a bound on work: the accounts that reached theirs, each with the cost that fits. */
+      readonly full?: ReadonlyMap<Digest, number> | null | undefined;
     }
   /** Administrators chose this leader in the instance that was just executed. */
   | { readonly type: "move"; readonly instance: number; readonly leader: ReplicaId }

@@ -4,7 +4,8 @@
  * (queue/batch-choice.ts).
  *
  * Invariants
- * 1. The bound follows from this replica's own queue. Nothing in a batch raises it.
+ * 1. The bound follows from this replica's own queue. A batch that reaches a bound on work raises it, but only one
+ *    for each request that may be ahead.
  * 2. Only the present leader's batches count.
  */
 import { PASSING_BATCHES, SMALL_ENTRY_BYTES } from "../deadlines/timing.ts";
@@ -23,7 +24,7 @@ export interface Competition {
   readonly fetchUs: number;
 }
 
-type Waiting = Pick<Confirmed, "arrivedUs" | "sinceUs" | "place">;
+type Waiting = Pick<Confirmed, "arrivedUs" | "sinceUs" | "place" | "fullBatches">;
 
 export class Inclusion {
   readonly #graceUs: number;
@@ -56,7 +57,9 @@ export class Inclusion {
     return waiting.some((each) => {
       const { small, backlog } = each.place;
       // Each account may be ahead with as many requests as this request's own account.
-      const slots = 1 + Math.floor((this.#accounts * backlog) / (small ? this.#smallPerBatch : 1));
+      const ahead = this.#accounts * backlog;
+      // A full batch may have executed only one of them.
+      const slots = 1 + Math.floor(ahead / (small ? this.#smallPerBatch : 1)) + Math.min(ahead, each.fullBatches ?? 0);
       // The FORWARDs must reach the leader before it can give the request priority, so earlier batches do not count.
       const graceEndUs = Math.max(this.#sinceUs(each), each.arrivedUs + this.#graceUs) + this.#graceUs;
       // If this batch came after the grace period, one more than allowed has passed the request. Large requests get

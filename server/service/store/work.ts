@@ -9,7 +9,8 @@
  * 3. From level 11 on, all work also counts as *effort*, which is limited for each request. It is counted even if it is
  *    refused, so no later command of the request begins any.
  * 4. A batch's effort leaves out the number of parts, entries and loads. Ordinary programs reach the other limits
- *    on those, and a read that is alone in its request is not repeated after BUSY.
+ *    on those, and a read that is alone in its request is not repeated after BUSY. `WorkMeter.work` has them all, for
+ *    the bound that defers whole requests (batch-work.ts).
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -82,6 +83,8 @@ const EFFORT = {
   command: 32,
 } as const;
 const SHORT_KEY_BYTES = 64;
+/** One unit of effort in cost units: a put takes about 16 of the former. */
+const COST_PER_EFFORT = COMMAND_COST / 16;
 /** The most commands that the SDK sends in one request. */
 const FREE_COMMANDS = 1_024;
 
@@ -130,6 +133,8 @@ export class WorkMeter {
   #batch: Batch;
   readonly #accountOf: (client: Digest) => Digest;
   #command: Work | null = null;
+  /** The effort of this batch's earlier commands. */
+  #foundEffort = 0;
   /** Null if the caller does not say where requests begin. Each command then has a request's limit. */
   #request: RequestAmounts | null = null;
 
@@ -145,8 +150,16 @@ export class WorkMeter {
     return this.#command?.cost ?? 0;
   }
 
+  /** The work of this batch so far that the size of its commands does not show, in `REQUEST_COST` units. */
+  get work(): number {
+    return (this.#foundEffort + (this.#command?.foundEffort ?? 0)) * COST_PER_EFFORT;
+  }
+
   beginBatch(): void {
     this.#batch = this.#newBatch();
+    // Reads between two batches differ between replicas.
+    this.#command = null;
+    this.#foundEffort = 0;
   }
 
   beginRequest(): void {
@@ -172,6 +185,7 @@ export class WorkMeter {
   }
 
   beginCommand(): void {
+    this.#foundEffort += this.#command?.foundEffort ?? 0;
     this.#command = null;
   }
 
@@ -216,6 +230,8 @@ export class Work {
   /** Null below level 11. */
   readonly #request: RequestAmounts | null;
   #cost = 0;
+  /** What `foundEffort` adds to the command's own effort. */
+  #correction = 0;
 
   constructor(level: number, left: Amounts, used: Amounts, reserve = 0, request: RequestAmounts | null = null) {
     this.#request = level >= SINCE.requestBounds ? (request ?? newRequest()) : null;
@@ -225,7 +241,12 @@ export class Work {
     this.#reserve = reserve;
   }
 
-  /** The cost in `REQUEST_COST` units. No result depends on it, so it can change without a new level. */
+  /** All effort, except that for the parts of a transaction, which the cost of its request counts. */
+  get foundEffort(): number {
+    return this.#own.effort + this.#correction;
+  }
+
+  /** The cost in `REQUEST_COST` units. From level 12 on, it can defer later requests, so a change needs a level. */
   get cost(): number {
     return this.#cost + this.#own.readBytes / READ_BYTES_PER_COST;
   }
@@ -250,6 +271,7 @@ export class Work {
     readonly writes: number;
     readonly depth: number;
   }): void {
+    this.#correction -= parts * EFFORT.part + writes * EFFORT.write;
     this.#spendInRequest(EFFORT.transaction + parts * (EFFORT.part + depth * EFFORT.depth) + writes * EFFORT.write);
   }
 
@@ -391,6 +413,7 @@ export class Work {
     this.#used.effort += effort;
     this.#left.effort -= effort;
     this.#request.owed += effort;
+    this.#correction += effort;
   }
 
   #spendInRequest(effort: number): void {

@@ -1,21 +1,31 @@
 /**
  * A gauge without a clock, for CI. It counts what is known to be costly, at less than its real price, so that what it
- * finds is a fault on any machine. It misses loops that neither load, allocate nor throw.
+ * finds is a fault on any machine. It misses loops that neither access the state, allocate nor throw.
  */
 import { Malformed } from "../../../protocol/base/errors.ts";
+import { ReplicatedState } from "../../../server/service/state.ts";
 import { LevelDisk } from "../subject/level-disk.ts";
 import type { Gauge } from "./gauges.ts";
 
 const MIB = 1024 * 1024;
-const PER_UNIT = { loadedEntries: 50_000, loadedBytes: 64 * MIB, allocatedBytes: 128 * MIB, stackTraces: 10_000 };
+const PER_UNIT = {
+  accesses: 50_000,
+  loadedEntries: 50_000,
+  loadedBytes: 64 * MIB,
+  allocatedBytes: 128 * MIB,
+  stackTraces: 10_000,
+};
 
 class CountingGauge implements Gauge {
   readonly isNoisy = false;
+  /** Reads and changes of the state, also those that a cache answers. */
+  accesses = 0;
   allocatedBytes = 0;
   stackTraces = 0;
 
   read(): number {
     return (
+      this.accesses / PER_UNIT.accesses +
       LevelDisk.loaded.entries / PER_UNIT.loadedEntries +
       LevelDisk.loaded.bytes / PER_UNIT.loadedBytes +
       this.allocatedBytes / PER_UNIT.allocatedBytes +
@@ -31,6 +41,15 @@ export async function withCountingGauge<T>(work: (gauge: Gauge) => Promise<T>): 
   const gauge = new CountingGauge();
   const { allocUnsafe } = Buffer;
   const Base: ErrorConstructor = Object.getPrototypeOf(Malformed);
+  const { get, set } = ReplicatedState.prototype;
+  ReplicatedState.prototype.get = function (key) {
+    gauge.accesses++;
+    return get.call(this, key);
+  };
+  ReplicatedState.prototype.set = function (key, value) {
+    gauge.accesses++;
+    set.call(this, key, value);
+  };
   // Every encoder takes its memory from here.
   Buffer.allocUnsafe = (size) => {
     gauge.allocatedBytes += size;
@@ -50,6 +69,7 @@ export async function withCountingGauge<T>(work: (gauge: Gauge) => Promise<T>): 
     return await work(gauge);
   } finally {
     Buffer.allocUnsafe = allocUnsafe;
+    Object.assign(ReplicatedState.prototype, { get, set });
     Object.setPrototypeOf(Malformed, Base);
   }
 }

@@ -1,7 +1,8 @@
 /**
  * The CPU oracle: no input within the limits costs more than `UNITS_MAX`. On each scene, the search probes many small
  * inputs, and mutates the costly ones. Then the most promising ones run in full size. The costliest case of each class,
- * its *record*, is mutated on later scenes, and so is its scene.
+ * its *record*, is mutated on later scenes, and so is its scene. The most promising ordered inputs also run as
+ * whole batches and sustained loads (loads.ts).
  */
 import { type Random, seeded } from "../../simulation/random.ts";
 import { Genome } from "../generator/choices.ts";
@@ -9,6 +10,7 @@ import type { Scale } from "../generator/shape.ts";
 import { FALSE_CASE, FalseCheckpoints } from "./false-checkpoints.ts";
 import { type Gauge, UNITS_MAX } from "./gauges.ts";
 import { findHottest } from "./hottest.ts";
+import { LOAD_UNITS_MAX, LOADS, type Load, type MeasuredLoad } from "./loads.ts";
 import { Report, type Run, replayCommand } from "./report.ts";
 import { ENOUGH_UNITS, type Measured, Stage } from "./stage.ts";
 
@@ -31,6 +33,8 @@ const REPEATS = 3;
 const PROBES_UNITS = 60;
 /** The number of inputs of a scene that run in full size, by their projection and at random. */
 const RUNS = { projected: 4, random: 1 } as const;
+/** The number of inputs of a scene that run as loads. */
+const LOADED = 3;
 const PROJECTED_UNITS_MAX = 200;
 const FALSE_PER_SCENE = 4;
 const CLASSES_SHOWN = 30;
@@ -63,6 +67,20 @@ async function confirm(stage: Stage, input: Genome, { share }: Measured, gauge: 
   return least;
 }
 
+const describeLoad = (load: Load, { name, units, detail }: MeasuredLoad): string =>
+  `${units.toFixed(1)} of ${LOAD_UNITS_MAX[load]} units: ${name} (${load}), ${detail}`;
+
+/** A load above its limit counts with the cheapest of several runs. */
+async function confirmLoad(stage: Stage, input: Genome, load: Load, gauge: Gauge): Promise<MeasuredLoad | null> {
+  let least = await stage.runLoad(input, load);
+  for (let left = gauge.isNoisy ? REPEATS - 1 : 0; left > 0 && least && least.units > LOAD_UNITS_MAX[load]; left--) {
+    await gauge.calibrate();
+    const again = await stage.runLoad(input, load);
+    if (again && again.units < least.units) least = again;
+  }
+  return least;
+}
+
 async function profile(stage: Stage, input: Genome, { share }: Measured) {
   await stage.prepare();
   return findHottest(() => stage.run(input, share));
@@ -79,6 +97,8 @@ class Search {
   readonly #causes = new Set<string>();
   /** How often each class has run in full size. */
   readonly #runs = new Map<string, number>();
+  /** The costliest load of each kind. */
+  readonly #loads = new Map<Load, { readonly id: string; readonly measured: MeasuredLoad }>();
   #cases = 0;
 
   constructor(run: Run, options: CpuOptions) {
@@ -109,6 +129,8 @@ class Search {
     this.#run.say(`The costliest classes. Those up to ${UNITS_MAX} units are single runs:`);
     for (const each of worst.slice(0, CLASSES_SHOWN))
       this.#run.say(`  ${describe(each.measured)}; --case ${idOf(each)}`);
+    for (const [load, { id, measured }] of this.#loads)
+      this.#run.say(`  ${describeLoad(load, measured)}; --case ${id}`);
     forged.sayWorst(this.#run.say);
   }
 
@@ -125,12 +147,32 @@ class Search {
       const runs = this.#runs.get(classOf(measured)) ?? 0;
       return Math.min(projected(measured), PROJECTED_UNITS_MAX) / (1 + runs) ** 1.5;
     };
+    // A batch is limited by its bytes, so the cost of a byte counts.
+    const density = ({ measured }: Case): number => (measured.phases.get("execution") ?? 0) / measured.bytes;
+    const loaded = probes.filter((each) => density(each) > 0).sort((a, b) => density(b) - density(a));
     const chosen = probes.sort((a, b) => promise(b) - promise(a)).splice(0, RUNS.projected);
     // A projection misses costs that grow faster than the input, and those of later steps.
     for (let left = Math.min(RUNS.random, probes.length); left > 0; left--) chosen.push(this.#random.pick(probes));
     for (const { input, measured } of chosen) {
       this.#runs.set(classOf(measured), (this.#runs.get(classOf(measured)) ?? 0) + 1);
       await this.#judge(stage, input, await stage.runLargest(input, measured));
+    }
+    for (const { input } of loaded.slice(0, LOADED - 1)) await this.#judgeLoads(stage, input);
+    if (loaded.length > 0) await this.#judgeLoads(stage, this.#random.pick(loaded).input);
+  }
+
+  async #judgeLoads(stage: Stage, input: Genome): Promise<void> {
+    const { gauge, oracle } = this.#options;
+    for (const load of LOADS) {
+      const measured = await confirmLoad(stage, input, load, gauge);
+      if (!measured) return;
+      this.report.count(`loads: ${load}`);
+      const id = `${stage.genome.id}/${input.id}/${LOADS.indexOf(load)}`;
+      if (measured.units > (this.#loads.get(load)?.measured.units ?? 0)) this.#loads.set(load, { id, measured });
+      const cause = `${load} ${measured.name}`;
+      if (measured.units <= LOAD_UNITS_MAX[load] || this.#causes.has(cause)) continue;
+      this.#causes.add(cause);
+      this.report.found(describeLoad(load, measured), replayCommand(oracle, id));
     }
   }
 
@@ -211,6 +253,14 @@ export async function replayCpu(id: string, say: Run["say"], { gauge, scale, ora
   await gauge.calibrate();
   const stage = await Stage.open(scene, scale, gauge);
   try {
+    const load = LOADS[Number(id.split("/")[2])];
+    const loaded = load && (await confirmLoad(stage, input, load, gauge));
+    if (load && loaded) {
+      say(`scene: ${scene.description}\ninput: ${input.description}`);
+      if (loaded.units > LOAD_UNITS_MAX[load]) report.found(describeLoad(load, loaded), replayCommand(oracle, id));
+      else say(describeLoad(load, loaded));
+      return report;
+    }
     const measured = await confirm(stage, input, await stage.runLargest(input, await stage.probe(input)), gauge);
     const { name, detail } = await profile(stage, input, measured);
     say(`scene: ${scene.description}\ninput: ${input.description}`);

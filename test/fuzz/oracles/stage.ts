@@ -14,6 +14,7 @@ import { drawShape, type Scale } from "../generator/shape.ts";
 import { LevelDisk } from "../subject/level-disk.ts";
 import { type Phase, Replica } from "../subject/replica.ts";
 import { type Gauge, UNITS_MAX } from "./gauges.ts";
+import { type Load, type MeasuredLoad, measureLoad } from "./loads.ts";
 
 export interface Measured {
   readonly name: string;
@@ -80,6 +81,24 @@ export class Stage {
       last = await this.run(input, Math.min(1, Math.max(affordable, last === probed ? 0 : 3 * last.share)));
     } while (last.share < 1 && last.units < ENOUGH_UNITS);
     return last;
+  }
+
+  /** Many inputs of this kind. Null if they are not ordered, or cannot share a batch. */
+  async runLoad(choices: Genome, load: Load): Promise<MeasuredLoad | null> {
+    await this.prepare();
+    const { replica, author } = this.#running as { replica: Replica; author: Author };
+    const { executor } = replica;
+    const plan = drawPlan({ ...this.#scene, executor, author, choices, listMax: Number.POSITIVE_INFINITY });
+    const measured = await measureLoad(load, {
+      replica,
+      author,
+      plan,
+      choices,
+      shape: this.#scene.shape,
+      gauge: this.#gauge,
+    });
+    author.beginSession();
+    return measured;
   }
 
   /** Returns to the scene, unless only the client table has changed. */

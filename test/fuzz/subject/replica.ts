@@ -15,7 +15,7 @@ import { Notary } from "../../../server/proofs/notary.ts";
 import { type IndexUse, loadExecutor, loadWithSavedIndex } from "../../../server/replica/load.ts";
 import { ReadPauses } from "../../../server/requests/read-pauses.ts";
 import { Watches } from "../../../server/requests/watches/watches.ts";
-import type { Executor } from "../../../server/service/executor.ts";
+import type { BatchOutcome, Executor } from "../../../server/service/executor.ts";
 import { kvService } from "../../../server/service/kv-service.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import type { Storage } from "../../../storage/base/contract.ts";
@@ -126,9 +126,13 @@ export class Replica {
 
   /** `admitted` has the batch's requests, if this replica has already decoded them. */
   execute(batch: Uint8Array, admitted: readonly Request[] = []): OrderedReply[] {
+    return this.outcomeOf(batch, admitted).replies;
+  }
+
+  outcomeOf(batch: Uint8Array, admitted: readonly Request[]): BatchOutcome {
     const digest = batchDigestOf(crypto, batch, (bytes, at) => admitted[at]?.digest ?? crypto.sha256(bytes));
     const decoded = decodeBatch(crypto, batch, (bytes, at) => admitted[at] ?? decodeRequest(crypto, bytes));
-    return this.executor.execute(decoded, digest).replies;
+    return this.executor.execute(decoded, digest);
   }
 
   async write(): Promise<void> {

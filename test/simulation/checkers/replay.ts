@@ -223,9 +223,13 @@ export class Replay {
         inner.onClientsRevoked?.(clients);
       },
       ...(inner.joinParties ? { joinParties: inner.joinParties.bind(inner) } : {}),
+      ...(inner.requestBounds ? { requestBounds: inner.requestBounds } : {}),
       ...(inner.accessRules ? { accessRules: inner.accessRules } : {}),
       get revision(): number {
         return inner.revision;
+      },
+      get executionCost() {
+        return inner.executionCost;
       },
       get history() {
         return inner.history;

@@ -165,6 +165,7 @@ class Bench {
         core: {
           behind: false,
           leads: false,
+          servesOthersThan: () => false,
           queue: {
             ...EMPTY_QUEUE,
             room: ({ cost }, source) => {

@@ -72,6 +72,7 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: BuiltIn
           return behind;
         },
         leads: false,
+        servesOthersThan: () => false,
         queue: EMPTY_QUEUE,
       },
       readiness: {

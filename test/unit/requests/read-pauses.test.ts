@@ -4,12 +4,13 @@ import { ReadPauses } from "../../../server/requests/read-pauses.ts";
 
 const LARGE = 1_000_000;
 
-function replica() {
+function replica(ordersForOthers?: (client: string) => boolean) {
   let nowUs = 1_000_000;
-  const pauses = new ReadPauses({ nowUs: () => nowUs });
+  const pauses = new ReadPauses({ nowUs: () => nowUs }, ordersForOthers);
   return {
     write: (client: string, commandsByRequest = [1]) =>
       pauses.ordered(commandsByRequest.map((length) => ({ client, commands: { length } }))),
+    pauseOf: (client: string) => (pauses.endUs(client) ?? nowUs) - nowUs,
     wait(us: number) {
       nowUs += us;
     },
@@ -27,6 +28,16 @@ it("a replica never throttles the only active client after large reads", () => {
   const { write, read } = replica();
   write("a");
   expect([read("a", 1_000), read("a"), read("a")]).toEqual([0, 0, 0]);
+});
+
+it("a client's reads wait after a long one, but only while another's request is being ordered, and not for ever", () => {
+  let isOrdering = false;
+  const { read, pauseOf, wait } = replica(() => isOrdering);
+  expect([read("a"), read("a", LARGE, 2_000)]).toEqual([0, 0]);
+  isOrdering = true;
+  expect([pauseOf("a"), pauseOf("b")]).toEqual([198_000, 0]);
+  wait(198_000);
+  expect(pauseOf("a")).toBe(0);
 });
 
 it("a replica pauses a client for ten times the duration of its large read, but only if another client wrote recently", () => {

@@ -87,7 +87,15 @@ export class Bench {
   readonly store: StoredMap;
   executor: Executor;
   /** The outcome of the last call of `batch`. */
-  lastBatch: BatchOutcome = { replies: [], work: null, pausesMs: null, revoked: [], move: null };
+  lastBatch: BatchOutcome = {
+    replies: [],
+    deferred: null,
+    full: null,
+    work: null,
+    pausesMs: null,
+    revoked: [],
+    move: null,
+  };
   readonly #options: BenchOptions;
 
   constructor(options: BenchOptions = {}) {

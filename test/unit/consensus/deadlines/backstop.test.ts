@@ -44,6 +44,16 @@ describe("a request's backstop", () => {
     expectExpiry(B_US);
   });
 
+  it.each([1, 6, 1_000])(
+    "allows for %i full batches, but only one for each request that may be ahead",
+    (fullBatches) => {
+      const { confirm, expectExpiry } = started();
+      const place = { ...SMALL, accounts: 2, rank: 3, backlog: 100 };
+      const waiting = { ...confirm(), place, fullBatches };
+      expectExpiry(backstopUs(SETTINGS, place) + Math.min(6, fullBatches) * SETTINGS.requestTimeoutUs, {}, waiting);
+    },
+  );
+
   it("allows for two instances on slow disks and long links", () => {
     const { confirm, wait } = started();
     const waiting = [confirm()];

@@ -1,0 +1,99 @@
+// Tier: simulation
+/** Deferred requests, with the SDK and whole replicas (protocol section 8, "Deferred requests"). */
+import { expect, it } from "vitest";
+import type { Kv } from "../../../client/kv/kv.ts";
+import { op } from "../../../client/kv/operations.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
+import type { RequestQueue } from "../../../server/consensus/queue/request-queue.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+
+const KEYS = 1_000;
+/** What a request that fills a batch takes each replica. */
+const HEAVY_US = 300_000;
+
+const times = <T>(length: number, make: (n: number) => T): T[] => Array.from({ length }, (_, n) => make(n));
+const encoded = (command: StoreCommand): Uint8Array => Uint8Array.from(encodeStoreCommand(command));
+
+const COUNT = encoded({ type: "count", from: utf8("a/"), to: utf8("a0"), revision: 0 });
+const INCREMENT = encoded({ type: "put", key: utf8("counter"), value: EMPTY, ifRevision: null });
+const HEAVY = encoded({ type: "txn", conditions: [], success: [...times(250, () => COUNT), INCREMENT], failure: [] });
+const isHeavy = ({ bytes }: Request): boolean => bytes.length > HEAVY.length;
+
+/** Stores the keys, and makes heavy requests take time. The result counts the deferrals at one replica. */
+async function prepare(world: FaultFreeWorld, kv: Kv<string>): Promise<{ deferred: number }> {
+  await kv
+    .txn()
+    .do(...times(KEYS, (n) => op.put(`a/${n}`, "")))
+    .commit();
+  await world.scheduler.sleep(SECOND_US);
+  const seen = { deferred: 0 };
+  for (const machine of world.machines) {
+    const { executor } = machine;
+    if (!executor) continue;
+    const execute = executor.execute.bind(executor);
+    executor.execute = (batch, digest) => {
+      const outcome = execute(batch, digest);
+      const heavy = outcome.replies.filter(({ request, status }) => status === "OK" && isHeavy(request));
+      if (heavy.length > 0) machine.spend(heavy.length * HEAVY_US);
+      if (machine.self === 1) seen.deferred += outcome.deferred?.size ?? 0;
+      return outcome;
+    };
+  }
+  return seen;
+}
+
+it("a backlog that takes longer than a backstop runs once, keeps the leader, and lets another client write", async () => {
+  const world = new FaultFreeWorld({});
+  await world.play(600, async () => {
+    const sessions = await Promise.all(times(6, (n) => world.connect("heavy", n, undefined, { timeoutMs: 500_000 })));
+    const other = await world.connect("other", 7);
+    const seen = await prepare(world, other);
+    const calls: Promise<unknown>[] = [];
+    for (let round = 0; round < 15; round++) {
+      for (const kv of sessions) calls.push(kv.service.invokeOrdered(HEAVY));
+      await world.scheduler.sleep(100);
+    }
+    let isOver = false;
+    const all = Promise.all(calls).finally(() => {
+      isOver = true;
+    });
+    let longestUs = 0;
+    while (!isOver) {
+      const sinceUs = world.nowUs;
+      await other.put("other", "1");
+      longestUs = Math.max(longestUs, world.nowUs - sinceUs);
+      await world.scheduler.sleep(1.7 * SECOND_US);
+    }
+    await all;
+    expect(seen.deferred).toBeGreaterThan(0);
+    expect(Number((await other.get("counter"))?.version)).toBe(calls.length);
+    expect(longestUs).toBeLessThan(3 * HEAVY_US);
+    expect(world.highestRegency).toBe(0);
+  });
+});
+
+it("a leader that has a request deferred in every batch is replaced, and the request runs once", async () => {
+  const world = new FaultFreeWorld({});
+  await world.play(120, async () => {
+    const [heavy, victim] = (await Promise.all(times(2, (n) => world.connect("one", n)))) as [Kv<string>, Kv<string>];
+    const seen = await prepare(world, victim);
+    // The leader proposes other requests only behind a heavy one of the same account.
+    const queue = world.machines[0]?.replica?.core.queue as RequestQueue;
+    const [take, readyUs] = [queue.take.bind(queue), queue.readyUs.bind(queue)];
+    const waits = (request: Request): boolean => queue.find(request.key)?.state === "waiting";
+    queue.readyUs = (nowUs) => (queue.pendingRequests().filter(waits).some(isHeavy) ? readyUs(nowUs) : null);
+    queue.take = (limits) => {
+      const taken = [0, 1, 2].flatMap(() => take(limits));
+      return taken.sort((a, b) => Number(isHeavy(b.request)) - Number(isHeavy(a.request)));
+    };
+    const load = (async () => {
+      while (world.highestRegency === 0) await heavy.service.invokeOrdered(HEAVY);
+    })();
+    await victim.put("victim", "1");
+    expect([world.highestRegency, seen.deferred > 10]).toEqual([1, true]);
+    expect(Number((await victim.get("victim"))?.version)).toBe(1);
+    await load;
+  });
+});
