@@ -9,9 +9,9 @@ const SUITES: Readonly<Record<SeedSearch["suite"], () => Promise<(seed: number) 
   world: () => worlds({}),
   recovery: () => worlds({ recovery: true }),
   donors: async () => {
-    const { runSeed } = await import("../simulation/donors/seed.ts");
+    const { KINDS, runSeed } = await import("../simulation/donors/seed.ts");
     return async (seed) => {
-      const { failure } = await runSeed(seed);
+      const { failure } = await runSeed({ seed, kinds: KINDS });
       if (failure) throw new Error(failure.text);
     };
   },

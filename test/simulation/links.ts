@@ -160,6 +160,15 @@ export class LinkHub {
     }
   }
 
+  /** One more piece of a message that never ends arrives at each machine that plays this peer. */
+  trickle(machine: number, peer: ReplicaId, progress: Progress): void {
+    for (const pair of this.#pairsOf(machine)) {
+      const side = sideOf(pair, machine);
+      if (!pair.told[side] || pair.identities[1 - side] !== peer) continue;
+      pair.told[1 - side]?.onProgress?.(pair.identities[side], progress);
+    }
+  }
+
   /** Pieces need a reliable stream, so a lossy profile gets whole messages. */
   #sendOne(pair: Pair, side: Side, payload: Uint8Array): void {
     const paced = pair.paced[side];

@@ -1,7 +1,7 @@
 /** Runs seeds in a process of its own, for command.ts. */
 import { serveTasks } from "../pool.ts";
 import type { Outcome } from "./run.ts";
-import { runSeed } from "./seed.ts";
+import { runSeed, type Task } from "./seed.ts";
 
-serveTasks<number, Outcome>((seed) => runSeed(seed));
+serveTasks<Task, Outcome>((task) => runSeed(task));
 process.on("disconnect", () => process.exit(0));
