@@ -30,6 +30,7 @@ import { stateOf } from "../health/replica-state.ts";
 import { Invitations } from "../membership/invitations.ts";
 import { formerMembers } from "../membership/retirement.ts";
 import { Views } from "../membership/views.ts";
+import { Patience } from "../recovery/patience.ts";
 import type { Driver } from "../replica/driver.ts";
 import { isUnsettled, settle, unsettledFailure } from "../replica/settled.ts";
 import type { Executor } from "../service/executor.ts";
@@ -66,6 +67,7 @@ export class Host implements HostView {
    * log.
    */
   #transfersWithoutCheckpoint = 0;
+  #patience = new Patience();
   /** True if the cluster's initial state is not available locally and must be fetched from other replicas. */
   #unfounded = false;
   /** The log after a state that was just installed, until the directory is open again. */
@@ -351,6 +353,7 @@ export class Host implements HostView {
         return storage?.close();
       case "installed":
         this.#tail = why.tail ?? null;
+        this.#patience = new Patience();
         // `install` has already closed the directory.
         this.#parts.garbage?.collect();
         return;
@@ -422,6 +425,7 @@ export class Host implements HostView {
         storage,
         peers: this.#peersOf(this.#views.chain.newest),
         transfersWithoutCheckpoint: this.#transfersWithoutCheckpoint,
+        patience: this.#patience,
         interrupted,
         running: (transfer, links) => this.#runs({ type: "transfer", transfer, storage, links }),
         viewsGrew: () => this.#interruption.now(),

@@ -12,6 +12,7 @@ import { removalsUpTo, retirementWithoutState } from "../membership/retirement.t
 import type { Views } from "../membership/views.ts";
 import type { Links } from "../network/base/contract.ts";
 import { say } from "../network/links/say.ts";
+import type { Patience } from "../recovery/patience.ts";
 import { storedLevel } from "../service/administration/level.ts";
 import { memoryOf } from "../transfer/memory.ts";
 import { Transfer } from "../transfer/transfer.ts";
@@ -23,6 +24,7 @@ export interface TransferStageOptions {
   readonly storage: Storage;
   readonly peers: Peers;
   readonly transfersWithoutCheckpoint: number;
+  readonly patience: Patience;
   readonly interrupted: Promise<null>;
   readonly running: (transfer: Transfer, links: Links) => void;
   /** Called when the state must now be fetched from the members of a newer view. */
@@ -90,6 +92,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     clientLimits,
     bandwidthMbitMin: parts.options.bandwidthMbitMin,
     rendezvousBytesMin: parts.rendezvousBytesMin,
+    patience: options.patience,
     garbage,
     fits: heap?.require,
     clock,

@@ -7,13 +7,14 @@
  * 2. Until then, batches are executed only up to the next instance for which a member has a root, so none is skipped.
  * 3. Chunks or batches that trickle in cannot prolong the attempt without bound while another donor exists.
  * 4. No limit assumes a bandwidth. Each grows with the failed attempts, and with the time that this one has invested.
+ * 5. Once the state is stuck, all members are asked for roots and a trial begins, whatever anybody claims or sends. The
+ *    attempt is not given up before each signer of the next instance has had its turn.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
-import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { CheckpointFetch } from "./checkpoint-fetch.ts";
 import type { FetchFailure } from "./chunk-source.ts";
@@ -31,6 +32,8 @@ import { Trial } from "./trial.ts";
 
 /** The timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
+/** The state is *stuck* after this long without progress. */
+const STUCK_US = 3_000_000;
 const STARVED_US = 1_000_000;
 const REPLAY_BYTES = 4 * 1024 * 1024;
 
@@ -80,8 +83,6 @@ export class Attempt {
   /** The total time spent waiting only for log batches. Unlike `#progressUs`, it is not reset by a batch. */
   #logWaitUs = 0;
   #logWaitSinceUs: number | null = null;
-  /** The last proven instance, set once the log has stalled. It allows a trial execution (trial.ts). */
-  #provenEnd: number | null = null;
 
   constructor({ donor, header }: DonorChoice, options: AttemptOptions) {
     const { view, genesis, self, crypto, port, offers, held, donors, emit } = options;
@@ -119,7 +120,14 @@ export class Attempt {
       rootsOf: (member) => offers.rootsOf(member),
       contradictsItself: (member) => port.blame(member, "ROOTS_CONTRADICT", true),
     });
-    this.trial = new Trial({ view, crypto, port, donors, confirmers: this.#confirmers });
+    this.trial = new Trial({
+      view,
+      crypto,
+      port,
+      donors,
+      confirmers: this.#confirmers,
+      silenceUs: () => this.#silenceUs(donor),
+    });
   }
 
   /** The last instance of the staged state, including the batches being executed. */
@@ -147,17 +155,33 @@ export class Attempt {
     return this.#phase === "ready" && log.through <= log.base ? "verify" : "log";
   }
 
-  /** The instance from which members are asked for roots; 0 if enough are known. */
-  get rootsFrom(): number {
+  /** The instance from which the member is asked for a root; 0 if enough are known. */
+  rootsFrom(member: ReplicaId): number {
     const { instance } = this.#place;
+    // The known roots may be of no use. And a member below the state may never get further without this replica's vote,
+    // but its root can confirm the next attempt.
+    if (this.#isStuck) return Math.max(1, Math.min(instance, this.#options.offers.of(member)?.decided ?? instance));
     // A request for roots can make every member compute a checkpoint, so it is sent only while roots are missing.
     if (this.believed || this.#confirmers.enough(instance, this.#reachable)) return 0;
     return Math.max(1, instance);
   }
 
-  /** The instance up to which the log can be proven. */
+  /** The instance up to which the log is decided. Its last batch may have no proof. */
   get #reachable(): number {
     return Math.max(this.#options.offers.target, this.#place.instance);
+  }
+
+  /** The next instance with a root to compare. A trial reaches one instance beyond the log. */
+  get #nextRoot(): number | null {
+    return this.#confirmers.next(this.#place.instance, this.#reachable + 1);
+  }
+
+  get #stalledUs(): number {
+    return this.#options.port.nowUs() - this.#progressUs;
+  }
+
+  get #isStuck(): boolean {
+    return this.#phase === "ready" && this.#stalledUs >= STUCK_US;
   }
 
   progressed(): void {
@@ -198,15 +222,17 @@ export class Attempt {
     if (fault) return { type: "lied", code: fault };
     if (this.#phase === "fetching") return this.#fetch();
     if (this.#phase === "ready") this.#judgeRoots();
+    this.trial.ask(this.#place.instance + 1);
     // Only the log that is already buffered is passed on. The replica catches up with the rest after its start.
     if (this.#phase === "believed") return this.#replay(Number.POSITIVE_INFINITY) ? null : { type: "complete" };
     // A step is still running on the staged state, and the next one depends on its report.
     if (this.#phase !== "ready") return null;
     if (this.#confirmers.refuted) return { type: "lied", code: "CHECKPOINT_ROOT" };
     this.#towardsRoot();
-    if (this.#logTrickles()) return { type: "slow" };
+    const trickles = this.#logTrickles();
     // If a local step has just begun, the attempt is not waiting for any member, so it cannot have stalled.
-    return this.#phase === "ready" ? this.#stalled() : null;
+    if (this.#phase !== "ready" || this.trial.waitingAt(this.#place.instance + 1).length > 0) return null;
+    return this.#stalled() ?? (trickles && !this.believed ? { type: "slow" } : null);
   }
 
   #logTrickles(): boolean {
@@ -217,14 +243,16 @@ export class Attempt {
     this.#logWaitSinceUs = waits ? nowUs : null;
     // Each batch restarts the stall timeout, so a faulty member could send them one by one for ever (invariant 3).
     // Without another donor, slow log is still better than none.
-    return waits && this.#logIsOverdue && donors.canReplace(this.donor);
+    return waits && this.#logIsOverdue && donors.other(this.donor) !== null;
   }
 
-  /** True if the next root is higher up. Where no roots are needed, only the log can confirm the state. */
+  /** Where no roots are needed, only the log can confirm the state. */
   get #needsLog(): boolean {
-    return (
-      this.#options.view.rootWitnesses === 0 || this.#confirmers.next(this.#place.instance, this.#reachable) !== null
-    );
+    return this.#options.view.rootWitnesses === 0 || this.#lacksLogToRoot;
+  }
+
+  get #lacksLogToRoot(): boolean {
+    return this.#nextRoot !== null && this.#place.instance < this.#reachable;
   }
 
   get #logIsOverdue(): boolean {
@@ -255,7 +283,7 @@ export class Attempt {
     // Give up even if there is no other donor, because this one is probably down.
     if (fetch.stalled) return { type: "gone", code: "STALLED" };
     // Giving up a slow donor gains nothing unless another one can take over.
-    return fetch.outpaced && this.#options.donors.canReplace(donor) ? { type: "slow" } : null;
+    return fetch.outpaced && this.#options.donors.other(donor) ? { type: "slow" } : null;
   }
 
   #judgeRoots(): void {
@@ -283,15 +311,21 @@ export class Attempt {
   /** Executes the log up to the next instance for which another member has a root, and computes the root there. */
   #towardsRoot(): void {
     const { instance } = this.#place;
-    const next = this.#confirmers.next(instance, this.#reachable);
-    // If no root lies within the provable log, or the log up to it has stalled, only a trial can confirm the state.
-    // Waiting could deadlock, because the proof of the next instance may need this replica's vote.
+    const next = this.#nextRoot;
+    if (next === null) return;
+    this.#confirmers.headFor(next);
     if (next === instance) {
       this.#enter("busy");
-      this.#confirmers.computing(instance);
       this.#options.emit({ type: "computeRoot", instance });
-    } else if (next === null) this.#towardsTrial(this.#reachable);
-    else if (!this.#replay(next) && this.#provenEnd === instance) this.#towardsTrial(instance);
+    } else if (!this.#replay(next) && this.#isStuck) this.#try();
+  }
+
+  /** Waiting for the proof of the next batch could deadlock, because it may need this replica's vote. */
+  #try(): void {
+    const next = this.trial.advance(this.#place);
+    if (!next) return;
+    this.#enter("busy");
+    this.#options.emit({ type: "try", ...next });
   }
 
   /** Executes as much of the log up to `to` as has arrived. Returns false if none has. */
@@ -300,7 +334,7 @@ export class Attempt {
     const batches = log.take(to, REPLAY_BYTES);
     const last = batches.at(-1);
     if (!last) return false;
-    const rootAt = this.believed ? null : this.#confirmers.next(this.#place.instance, this.#reachable);
+    const rootAt = this.believed ? null : this.#nextRoot;
     assert(rootAt === null || last.instance <= rootAt, "no root is skipped before the state is believed");
     assert(last.instance === this.#place.instance + batches.length, "the log continues the staged state");
     this.#enter(this.believed ? "finishing" : "busy");
@@ -310,54 +344,29 @@ export class Attempt {
     return true;
   }
 
-  /** Handles a stall: after a timeout, tries another donor, whether or not this one is at fault. */
+  /** Handles a stall: after a timeout, tries another donor or the log, whether or not this donor is at fault. */
   #stalled(): AttemptOutcome | null {
-    const { view, donors, port, logFetch } = this.#options;
-    const stalledUs = port.nowUs() - this.#progressUs;
-    if (stalledUs < LOG_SILENCE_TIMES * this.#silenceUs(this.donor)) return null;
-    const { instance } = this.#place;
-    const needsRoots = view.rootWitnesses > 0;
-    const forLog = this.#confirmers.next(instance, this.#reachable) !== null;
+    const { view, donors, logFetch } = this.#options;
+    if (this.#stalledUs < LOG_SILENCE_TIMES * this.#silenceUs(this.donor)) return null;
     // On a slow link, one answer can take longer than the timeout, and another donor would not make it faster.
     if (this.#needsLog && logFetch.arriving && !this.#logIsOverdue) return null;
     const other = donors.other(this.donor);
+    const isLast = donors.isLast(this.donor);
     // Do not wait for state roots if the log alone would suffice: the members without a root may be fetching state too,
     // causing a deadlock.
-    if (!forLog && !other && donors.logMayDo) return { type: "needless" };
+    if (isLast && donors.logMayDo) return { type: "needless" };
+    // No member sends the log after this state. If none can lie (crash mode, or f = 0), accept the state as it is: the
+    // others may be waiting for this replica's votes.
+    if (isLast && view.rootWitnesses === 0) {
+      this.#believe();
+      return null;
+    }
     // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
-    if (needsRoots && !forLog && !other?.confirmable && stalledUs < ROOT_STALL_US) return null;
-    // Once a trial has had its time, even a donor that failed before is better: this one may have made up its instance.
-    const exhausted = this.#provenEnd === instance && donors.canReplace(this.donor);
-    if (other || exhausted) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
-    // There is no other donor, and no member sends the log after this state. If no member can lie (crash mode, or f =
-    // 0), accept the state as it is: the others may be waiting for this replica's votes.
-    if (!needsRoots) this.#believe();
-    else {
-      // The log may have been claimed by a member that has since died. Treat it as ending here, and give a trial of the
-      // next batch a full timeout.
-      this.#provenEnd = instance;
-      this.progressed();
-    }
-    return null;
-  }
-
-  // ---- the rare case: one instance beyond what is proven (trial.ts)
-
-  #towardsTrial(end: number): void {
-    const to = this.trial.advance({ executed: this.#place.instance, end, progressUs: this.#progressUs });
-    if (to !== null) this.#replay(to);
-  }
-
-  /** False if the message does not answer a trial's request. */
-  onTrialBatch(from: ReplicaId, message: MessageOf<"HISTORY">): boolean {
-    // A trial needs an idle state, and is pointless once the state is confirmed.
-    if (this.#phase !== "ready" || !this.trial.awaits(from, message, this.#place)) return false;
-    const batch = this.trial.begin(from, message, this.#place);
-    // A batch that does not continue the state is not tried; `begin` has already counted it as a mismatch.
-    if (batch) {
-      this.#enter("busy");
-      this.#options.emit({ type: "try", batch, confirmer: from });
-    }
-    return true;
+    if (!this.#needsLog && !other?.confirmable && this.#stalledUs < ROOT_STALL_US) return null;
+    if (isLast) donors.patience.allFailed();
+    // Even a donor that failed before is better: this one may have made up its instance.
+    if (!other) this.progressed();
+    else if (this.#logIsOverdue) return { type: "slow" };
+    return other && { type: "dropped", code: this.#needsLog ? "LOG_MISSING" : "ROOTS_MISSING" };
   }
 }

@@ -7,8 +7,9 @@
  * 1. Each member counts at most once on each side.
  * 2. A different root accuses its member only if that member has confirmed an earlier state. Otherwise the state may
  *    have been false there, even if the log made it true later.
- * 3. `next` names only roots of members that were not compared yet, and the comparison judges such a member even if
- *    it sends other roots meanwhile. So faulty members cannot cause more computations than there are members.
+ * 3. `next` names only roots of members that were not compared yet, and a root that the state heads for is compared
+ *    even if its member sends others meanwhile. So a faulty member can cause one computation, and can lead the state
+ *    past the others' roots only once.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -29,8 +30,8 @@ export class Confirmers {
   readonly #options: ConfirmersOptions;
   readonly #members: readonly ReplicaId[];
   readonly #computed = new Map<number, Digest>();
-  /** The members' roots as they were when the computation at their instance began. */
-  readonly #compared: { readonly id: ReplicaId; readonly instance: number; readonly root: Digest }[] = [];
+  /** Each member's lowest root that the state has headed for. */
+  readonly #pinned = new Map<ReplicaId, readonly [instance: number, root: Digest]>();
   readonly #matched = new Map<ReplicaId, number>();
   readonly #differed = new Map<ReplicaId, number>();
   readonly #excused = new Set<ReplicaId>();
@@ -66,11 +67,17 @@ export class Confirmers {
   }
 
   /** Remembers the members' roots at this instance, because newer ones may evict them before the comparison. */
-  computing(instance: number): void {
+  headFor(instance: number): void {
     for (const id of this.#unjudged()) {
-      const root = this.#options.rootsOf(id).get(instance);
-      if (root !== undefined) this.#compared.push({ id, instance, root });
+      const root = this.#rootsOf(id).get(instance);
+      if (root !== undefined && instance < (this.#pinned.get(id)?.[0] ?? Number.POSITIVE_INFINITY))
+        this.#pinned.set(id, [instance, root]);
     }
+  }
+
+  #rootsOf(id: ReplicaId): Roots {
+    const [offered, pinned] = [this.#options.rootsOf(id), this.#pinned.get(id)];
+    return pinned && offered.get(pinned[0]) !== pinned[1] ? new Map([...offered, pinned]) : offered;
   }
 
   add(instance: number, root: Digest): void {
@@ -80,9 +87,8 @@ export class Confirmers {
 
   judge(): void {
     for (const id of this.#members) {
-      for (const [instance, root] of this.#options.rootsOf(id)) this.#compare(id, instance, root);
+      for (const [instance, root] of this.#rootsOf(id)) this.#compare(id, instance, root);
     }
-    for (const { id, instance, root } of this.#compared) this.#compare(id, instance, root);
   }
 
   /**
@@ -100,7 +106,7 @@ export class Confirmers {
 
   /** The members not yet compared that have a root at exactly this instance. */
   at(instance: number): readonly ReplicaId[] {
-    return this.#unjudged().filter((id) => this.#options.rootsOf(id).has(instance));
+    return this.#unjudged().filter((id) => this.#rootsOf(id).has(instance));
   }
 
   /**
@@ -108,10 +114,8 @@ export class Confirmers {
    * the state.
    */
   tried(member: ReplicaId, instance: number, root: Digest): boolean {
-    const matching = this.at(instance).filter((id) => this.#options.rootsOf(id).get(instance) === root);
+    const matching = this.at(instance).filter((id) => this.#rootsOf(id).get(instance) === root);
     for (const id of matching) this.#matched.set(id, instance);
-    // A root that newer ones have evicted meanwhile has not been compared, and must not count against the donor.
-    if (!this.#options.rootsOf(member).has(instance)) this.excuse(member);
     if (!matching.includes(member)) this.contradicted(member, instance);
     return matching.length > 0;
   }
@@ -139,7 +143,7 @@ export class Confirmers {
 
   #firstRoot(id: ReplicaId, executed: number, reachable: number): number | null {
     let first: number | null = null;
-    for (const instance of this.#options.rootsOf(id).keys()) {
+    for (const instance of this.#rootsOf(id).keys()) {
       // The state cannot go back to an earlier root, and one beyond the provable log may be for a made-up instance.
       if (instance >= executed && instance <= reachable && (first === null || instance < first)) first = instance;
     }

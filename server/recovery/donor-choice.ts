@@ -40,8 +40,10 @@ export interface DonorQuestion {
   excluded(member: ReplicaId, header: ImageHeader): boolean;
   /** The leader, which is the last choice among equal donors because its uplink is the busiest. */
   readonly leader?: ReplicaId;
-  /** Earlier donors. They are chosen again only after all others. */
+  /** Earlier donors, the latest last. Each is chosen again only after all others. */
   readonly tried: ReadonlySet<ReplicaId>;
+  /** Widens `sizeBound`. */
+  readonly sizeTimes?: number;
   /** Donors whose checkpoints may have ended an earlier process. They come after the others, in this order. */
   readonly suspects?: readonly ReplicaId[];
 }
@@ -87,7 +89,7 @@ export function closestCheckpoint(
 }
 
 export function chooseDonor(question: DonorQuestion): DonorChoice | null {
-  const { view, self, offers, position } = question;
+  const { view, self, offers, position, sizeTimes = 1 } = question;
   const others = view.members.map((member) => member.id).filter((id) => id !== self && offers.has(id));
   const claims = others.flatMap((id) => {
     const bytes = (offers.get(id)?.checkpoints ?? []).map((header) => header.bytes);
@@ -99,10 +101,10 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
   let best: (DonorChoice & { readonly rank: readonly number[] }) | null = null;
   for (const donor of others) {
     for (const header of offers.get(donor)?.checkpoints ?? []) {
-      if (header.instance <= position || header.bytes > bound || header.chunks > CHUNKS_MAX) continue;
+      if (header.instance <= position || header.bytes > sizeTimes * bound || header.chunks > CHUNKS_MAX) continue;
       // Without the log above it, a checkpoint can neither be compared with later roots nor be brought up to date.
       if (question.excluded(donor, header) || !logReachable(question, header.instance)) continue;
-      const fresh = question.tried.has(donor) ? 0 : 1;
+      const fresh = -[...question.tried].indexOf(donor);
       const reachable = Math.max(question.target, header.instance);
       // Roots within the provable log score 2. Those directly above it score only 1, because they need a trial.
       const confirmable = [reachable, reachable + 1].filter(
@@ -127,9 +129,9 @@ function confirmers(question: DonorQuestion, donor: ReplicaId, instance: number,
   }).length;
 }
 
-/** True if a member serves the log above `instance`, or if there is no such log yet. */
+/** True if a member serves the log above `instance`, or if at most one batch follows, for which a trial does. */
 function logReachable({ view, self, offers, target, servesLog }: DonorQuestion, instance: number): boolean {
-  if (instance >= target) return true;
+  if (instance + 1 >= target) return true;
   return view.members.some(({ id }) => {
     const first = offers.get(id)?.logFirst ?? 0;
     return id !== self && first > 0 && first <= instance + 1 && servesLog(id, instance + 1);

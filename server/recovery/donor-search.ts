@@ -9,7 +9,7 @@ import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/vie
 import type { OfferedCheckpoint } from "./chunk-source.ts";
 import { chooseDonor, closestCheckpoint, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
-import { Patience } from "./patience.ts";
+import type { Patience } from "./patience.ts";
 import { Rendezvous } from "./rendezvous.ts";
 
 /** How long to wait for the OFFERs of all members before choosing among those received. */
@@ -36,6 +36,7 @@ export interface DonorSearchOptions {
   readonly self: ReplicaId;
   readonly crypto: Crypto;
   readonly offers: Offers;
+  readonly patience: Patience;
   readonly nowUs: () => number;
   readonly rendezvousBytesMin?: number | undefined;
   readonly holdsChunks: () => boolean;
@@ -44,7 +45,7 @@ export interface DonorSearchOptions {
 }
 
 export class DonorSearch {
-  readonly patience = new Patience();
+  readonly patience: Patience;
   readonly #options: DonorSearchOptions;
   #startedUs = 0;
   #position = 0;
@@ -61,6 +62,7 @@ export class DonorSearch {
 
   constructor(options: DonorSearchOptions) {
     this.#options = options;
+    this.patience = options.patience;
   }
 
   start({
@@ -139,8 +141,6 @@ export class DonorSearch {
       this.#rendezvous.observe({ nowUs: nowUs(), decided: offers.target });
       return null;
     }
-    // Untried donors rank first, so all usable ones have been tried, and a new pass over them begins.
-    if (this.#tried.has(choice.donor)) this.#tried.clear();
     this.#rendezvous = null;
     return choice;
   }
@@ -153,8 +153,8 @@ export class DonorSearch {
     // A transfer is optional only if the journal continues the current state. With a gap, it must never give up.
     if (!this.#optional || !this.#offersAreIn() || this.#choose()) return false;
     const { offers, view } = this.#options;
-    // W members must have answered, because a member that has not may be further ahead.
-    const nothingNewer = offers.all.size >= view.weakQuorum && offers.target <= this.#position;
+    // With this replica, the answers must make up n-f members. Then a correct one shows the newest decision.
+    const nothingNewer = offers.all.size + 1 >= view.reachable && offers.target <= this.#position;
     return this.#searchedUs >= OPTIONAL_US || nothingNewer;
   }
 
@@ -168,25 +168,20 @@ export class DonorSearch {
     );
   }
 
-  /** The best other donor, unless it was tried already. */
+  /** The donor that would follow this one, even if it has failed before. */
   other(donor: ReplicaId): DonorChoice | null {
-    const other = this.#choose(donor);
-    return other !== null && !this.#tried.has(other.donor) ? other : null;
+    return this.#choose(donor);
   }
 
-  /** True if there is another donor, even one that has failed before. */
-  canReplace(donor: ReplicaId): boolean {
-    return this.#choose(donor) !== null;
+  /** True if every other donor has had an attempt. */
+  isLast(donor: ReplicaId): boolean {
+    const other = this.other(donor);
+    return other === null || this.#tried.has(other.donor);
   }
 
-  /** Ensures that the next donor is a different one, even if all have been tried. */
-  wasSlow(donor: ReplicaId): void {
-    this.patience.wasSlow();
-    if (!this.other(donor)) this.#tried.clear();
-  }
-
-  /** Moves the donor behind all untried ones. */
+  /** Moves the donor behind all others. */
   dropped(donor: ReplicaId): void {
+    this.#tried.delete(donor);
     this.#tried.add(donor);
     this.patience.dropped(donor);
     this.#sinceUs = this.#options.nowUs();
@@ -224,6 +219,7 @@ export class DonorSearch {
         (this.#gone.get(member)?.has(rootOf(crypto, genesis, header)) ?? false),
       leader: this.#leader,
       tried: this.#tried,
+      sizeTimes: this.patience.sizeTimes,
       suspects: this.#suspects,
     });
   }
@@ -244,10 +240,14 @@ export class DonorSearch {
     return this.#searchedUs < YOUNGER_WAIT_US + this.credibleBytes / IMAGE_BYTES_PER_US;
   }
 
-  /** Those of the members whose batch may be tried now, in order. Suspects wait and rank as they do as donors. */
-  forTrial(members: readonly ReplicaId[]): ReplicaId[] {
+  /**
+   * Those of the waiting members whose turn in a trial may begin now. A suspect's batch may end the process, so it
+   * waits and ranks as it does as a donor.
+   */
+  forTrial(waiting: readonly ReplicaId[]): ReplicaId[] {
     const rankOf = (id: ReplicaId): number => this.#suspects.indexOf(id);
-    return members.filter((id) => rankOf(id) < 0 || !this.#shunsSuspects).sort((a, b) => rankOf(a) - rankOf(b));
+    const best = Math.min(...waiting.map(rankOf));
+    return best >= 0 && this.#shunsSuspects ? [] : waiting.filter((id) => rankOf(id) === best);
   }
 
   isCommon(donor: ReplicaId, header: ImageHeader): boolean {

@@ -1,6 +1,7 @@
 /**
  * How long the fetch of a state waits for a member (protocol section 6, "Slow links"). Each limit doubles when it has
- * ended an attempt, so a fetch finishes on any link.
+ * ended an attempt, so a fetch finishes on any link. The limits outlast a transfer that falls back to the log, because
+ * one member's claim can cause that.
  */
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { SILENCE_US } from "./answer-timeout.ts";
@@ -13,9 +14,13 @@ const INVESTED_SHARE = 1 / 4;
 export const LOG_SILENCE_TIMES = 2;
 /** Another donor is tried after this many periods in which data trickles in that only faulty members may have. */
 export const TRICKLE_PERIODS = 12;
+/** Limits the disk space that a faulty donor can fill while too few correct members are reachable. */
+const SIZE_TIMES_MAX = 16;
 
 /** `investedUs` is the time that the present donor's chunks have taken. */
 export class Patience {
+  /** A checkpoint may be this many times as large as usual (donor-choice.ts). */
+  sizeTimes = 1;
   #periodUs = SILENCE_US;
   readonly #firstSilenceUs: number;
   readonly #silenceUs = new Map<ReplicaId, number>();
@@ -35,6 +40,11 @@ export class Patience {
 
   wasSlow(): void {
     this.#periodUs *= 2;
+  }
+
+  /** The one donor that can be confirmed may look too large, because the last batch has shrunk the others' states. */
+  allFailed(): void {
+    this.sizeTimes = Math.min(2 * this.sizeTimes, SIZE_TIMES_MAX);
   }
 
   dropped(donor: ReplicaId): void {

@@ -33,6 +33,7 @@ import type { DonorChoice } from "./donor-choice.ts";
 import { DonorSearch } from "./donor-search.ts";
 import { LogFetch } from "./log-fetch.ts";
 import { Offers } from "./offers.ts";
+import { Patience } from "./patience.ts";
 import { assertTransition, type Phase, TRANSFER_TRANSITIONS } from "./phases.ts";
 import { ProvenLog } from "./proven-log.ts";
 import type { StagingReport, TransferEffect, TransferInput, TransferPort, TransferState } from "./transfer-contract.ts";
@@ -51,6 +52,8 @@ export interface StateTransferOptions {
   readonly crypto: Crypto;
   readonly bandwidthMbitMin: number;
   readonly rendezvousBytesMin?: number | undefined;
+  /** The limits that earlier transfers have reached. */
+  readonly patience?: Patience | undefined;
   readonly logBufferBytesMax?: number;
   readonly debug?: DebugLog;
 }
@@ -94,6 +97,7 @@ export class StateTransfer {
       self,
       crypto,
       offers: this.#offers,
+      patience: options.patience ?? new Patience(),
       nowUs: () => this.#nowUs,
       rendezvousBytesMin: options.rendezvousBytesMin,
       holdsChunks: () => this.#held.size > 0,
@@ -252,7 +256,8 @@ export class StateTransfer {
         this.#offers.onStatus(from, message);
         return;
       case "HISTORY":
-        if (!attempt?.onTrialBatch(from, message)) this.#logFetch.onHistory(from, message);
+        attempt?.trial.onHistory(from, message);
+        this.#logFetch.onHistory(from, message);
         return;
       case "MANIFEST":
       case "CHUNK":
@@ -268,7 +273,7 @@ export class StateTransfer {
   #askOffer(to: ReplicaId): void {
     const { view, self } = this.#options;
     if (to === self) return;
-    const { rootsFrom } = this.#phase.attempt ?? this.#donors;
+    const rootsFrom = this.#phase.attempt?.rootsFrom(to) ?? this.#donors.rootsFrom;
     const message = { type: "FETCH_OFFER", view: view.id, regency: 0, rootsFrom } as const;
     this.#port.send(to, message);
   }
@@ -340,13 +345,17 @@ export class StateTransfer {
         this.#drop(attempt, ending.code);
         return;
       case "slow":
-        this.#donors.wasSlow(attempt.donor);
+        this.#donors.patience.wasSlow();
         this.#drop(attempt, "SLOW");
         return;
       case "dropped":
         this.#drop(attempt, ending.code);
         return;
       case "needless":
+        // The member that offers the log may be faulty, so the next transfer must be more patient in every way.
+        this.#donors.patience.wasSlow();
+        this.#donors.patience.dropped(attempt.donor);
+        this.#donors.patience.allFailed();
         this.#finish({ type: "needless" });
         return;
       default:

@@ -1,7 +1,7 @@
 /**
  * A *trial* executes one batch above the proven history (decision 021). It is needed in the rare case that all proven
  * batches are executed and the missing roots belong to the next instance, whose batch cannot be proven yet.
- * 1. A member that signed such a root is asked for the batch of that instance.
+ * 1. Each member that signed such a root is asked for the batch of that instance. That begins its *turn*.
  * 2. The batch is executed on the staged state, the root is computed, and the batch is undone.
  * 3. The roots are compared.
  *
@@ -9,6 +9,8 @@
  * 1. One batch is tried at a time, and each member can provide only one.
  * 2. A batch is tried only if it continues the history of the state and its timestamp does not decrease. So the same
  *    root at a correct member confirms both the batch and the state.
+ * 3. No turn waits for another member's, except that of a suspect. Nobody's claims or bytes end or delay it.
+ * 4. A turn has a time limit, which only tells the attempt that it may end. A later answer is still tried.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -22,14 +24,14 @@ import { AnswerTimeout } from "./answer-timeout.ts";
 import type { Confirmers } from "./confirmers.ts";
 import type { DonorSearch } from "./donor-search.ts";
 import { HISTORY_ANSWER } from "./log-requests.ts";
+import { TRICKLE_PERIODS } from "./patience.ts";
 import { type ProvenBatch, segmentOf, timestampMsOf } from "./segments.ts";
 import type { TransferPort } from "./transfer-contract.ts";
 
-/** Time without progress before the first trial. */
-const FIRST_WAIT_US = 3_000_000;
-/** The first limit on a member's silence. An answer that is arriving may take `ARRIVING_TIMES` as long. */
-const FIRST_SILENCE_US = 1_000_000;
-const ARRIVING_TIMES = 10;
+/** A signer is asked after this much silence, so not while it sends the batch as log. The pause doubles each time. */
+const PAUSE_US = { first: 1_000_000, most: 16_000_000 };
+/** A trial costs a load and a root computation, so a proof that came with the batch gets this long to be verified. */
+const PROOF_WAIT_US = 200_000;
 
 export interface TrialOptions {
   readonly view: View;
@@ -37,19 +39,21 @@ export interface TrialOptions {
   readonly port: TransferPort;
   readonly confirmers: Confirmers;
   readonly donors: Pick<DonorSearch, "forTrial">;
+  /** The longest silence in a turn. An answer that is arriving may take `TRICKLE_PERIODS` times as long. */
+  readonly silenceUs: () => number;
+}
+
+interface Turn {
+  readonly instance: number;
+  readonly timeout: AnswerTimeout;
+  askedUs: number;
+  pauseUs: number;
+  answer: { readonly message: MessageOf<"HISTORY">; readonly atUs: number } | null;
 }
 
 export class Trial {
   readonly #options: TrialOptions;
-  /** The end of the proven history, above which the trial runs; 0 before the first. */
-  #tryAfter = 0;
-  /** Exponential backoff, so that a faulty member cannot monopolize the trials. */
-  #waitUs = FIRST_WAIT_US;
-  #asked: { readonly member: ReplicaId; readonly instance: number; readonly timeout: AnswerTimeout } | null = null;
-  /** Members that did not answer. They are retried after all others have failed too. */
-  readonly #silent = new Set<ReplicaId>();
-  /** Doubles whenever all members have failed, so that any link suffices in the end. */
-  #silenceUs = FIRST_SILENCE_US;
+  readonly #turns = new Map<ReplicaId, Turn>();
   /** The member whose batch is being executed. */
   #trying: ReplicaId | null = null;
   /**
@@ -62,63 +66,65 @@ export class Trial {
     this.#options = options;
   }
 
-  /**
-   * Prepares a trial above `end`, where the proven history ends. `executed` is the state's last instance, `progressUs`
-   * the time of the last progress. Returns the instance up to which the log must be executed first, or null.
-   */
-  advance({ executed, end, progressUs }: { executed: number; end: number; progressUs: number }): number | null {
-    if (executed < this.#tryAfter) return this.#tryAfter;
-    const { donors, confirmers } = this.#options;
-    const members = donors.forTrial(confirmers.at(end + 1));
-    if (members.length === 0) return null;
-    // A trial costs a load and a root computation, so the proof of the batch first gets some time to arrive.
-    if (this.#tryAfter === end) this.#ask(members, end + 1);
-    else if (this.#options.port.nowUs() - progressUs >= this.#waitUs) {
-      this.#tryAfter = end;
-      this.#waitUs *= 2;
+  /** The signers of a root at this instance that have not had their turn yet. */
+  waitingAt(instance: number): ReplicaId[] {
+    const silenceUs = this.#options.silenceUs();
+    return this.#options.confirmers.at(instance).filter((member) => {
+      const turn = this.#turns.get(member);
+      if (!turn || turn.answer) return true;
+      return turn.timeout.silentUs < silenceUs && turn.timeout.waitedUs < TRICKLE_PERIODS * silenceUs;
+    });
+  }
+
+  /** Call while the state is stuck at `place`. Begins the turns, and returns the next batch to try with its sender. */
+  advance(place: Position): { readonly batch: ProvenBatch; readonly confirmer: ReplicaId } | null {
+    const { donors, confirmers, port } = this.#options;
+    const instance = place.instance + 1;
+    const nowUs = port.nowUs();
+    for (const member of donors.forTrial(this.waitingAt(instance))) {
+      if (this.#turns.has(member)) continue;
+      const timeout = new AnswerTimeout(port, HISTORY_ANSWER);
+      this.#turns.set(member, { instance, timeout, askedUs: nowUs, pauseUs: PAUSE_US.first, answer: null });
+    }
+    for (const confirmer of confirmers.at(instance)) {
+      const turn = this.#turns.get(confirmer);
+      if (!turn?.answer || nowUs - turn.answer.atUs < PROOF_WAIT_US) continue;
+      const batch = this.#begin(confirmer, turn.answer.message, place);
+      if (batch) return { batch, confirmer };
     }
     return null;
   }
 
-  #ask(members: readonly ReplicaId[], instance: number): void {
-    const { port, view } = this.#options;
-    if (this.#asked && this.#asked.instance === instance && this.#inTime(this.#asked.timeout)) return;
-    if (this.#asked) this.#silent.add(this.#asked.member);
-    if (members.every((id) => this.#silent.has(id))) {
-      this.#silent.clear();
-      this.#silenceUs *= 2;
+  /** Sends the requests that are due. Call also while a batch is tried, because the other turns go on meanwhile. */
+  ask(instance: number): void {
+    const { port, view, confirmers } = this.#options;
+    for (const [member, turn] of this.#turns) {
+      if (turn.instance !== instance || !confirmers.at(instance).includes(member)) this.#turns.delete(member);
+      else if (!turn.answer && Math.min(port.nowUs() - turn.askedUs, turn.timeout.silentUs) >= turn.pauseUs) {
+        turn.askedUs = port.nowUs();
+        turn.pauseUs = Math.min(2 * turn.pauseUs, PAUSE_US.most);
+        turn.timeout.forgetBytes();
+        port.send(member, { type: "FETCH_HISTORY", view: view.id, regency: 0, from: instance, to: instance });
+      }
     }
-    const member = members.find((id) => !this.#silent.has(id));
-    this.#asked = null;
-    if (member === undefined) return;
-    this.#asked = { member, instance, timeout: new AnswerTimeout(port, HISTORY_ANSWER) };
-    port.send(member, { type: "FETCH_HISTORY", view: view.id, regency: 0, from: instance, to: instance });
-  }
-
-  #inTime({ silentUs, waitedUs }: AnswerTimeout): boolean {
-    return silentUs < this.#silenceUs && waitedUs < ARRIVING_TIMES * this.#silenceUs;
   }
 
   onProgress(from: ReplicaId, progress: Progress): void {
-    if (this.#asked?.member === from) this.#asked.timeout.onProgress(progress);
+    this.#turns.get(from)?.timeout.onProgress(progress);
   }
 
-  /** Whether this answers the last request and begins directly after `place`. */
-  awaits(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): boolean {
-    const asked = this.#asked;
-    const answers = asked?.member === from && asked.instance === message.from && message.from === place.instance + 1;
-    // An empty answer has nothing to try. The request then times out, and another member is asked.
-    return answers && message.batches.length > 0;
+  /** An empty answer does not end the turn: a member with a fetched state must first fetch its last batch. */
+  onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): void {
+    const turn = this.#turns.get(from);
+    if (turn?.instance !== message.from || message.batches.length === 0) return;
+    turn.answer ??= { message: { ...message, batches: message.batches.slice(0, 1) }, atUs: this.#options.port.nowUs() };
   }
 
-  /**
-   * Call with an answer that `awaits` accepted. Returns the batch to try, or null if it does not continue the state.
-   */
-  begin(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): ProvenBatch | null {
+  /** Null if the batch does not continue the state, which counts as a mismatch. */
+  #begin(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): ProvenBatch | null {
     const { crypto, view, confirmers } = this.#options;
-    this.#asked = null;
     assert(message.from === place.instance + 1, "a trial continues the state");
-    const segment = segmentOf(crypto, view, { ...message, batches: message.batches.slice(0, 1) });
+    const segment = segmentOf(crypto, view, message);
     const batch = segment.batches[0] as ProvenBatch;
     const timestampMs = decoded(() => timestampMsOf(batch));
     const inOrder = !isRejection(timestampMs) && timestampMs >= place.timestampMs;

@@ -19,6 +19,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import { traceStep } from "../ports/step-trace.ts";
 import type { Verifier } from "../ports/verifier.ts";
+import type { Patience } from "../recovery/patience.ts";
 import { reasonOf } from "../recovery/reasons.ts";
 import { StateTransfer } from "../recovery/state-transfer.ts";
 import type { StagingEffect, StagingReport, TransferEffect, TransferInput } from "../recovery/transfer-contract.ts";
@@ -44,6 +45,7 @@ export interface TransferParts {
   readonly fits?: (() => void) | undefined;
   readonly bandwidthMbitMin: number;
   readonly rendezvousBytesMin?: number | undefined;
+  readonly patience?: Patience | undefined;
   readonly garbage?: StagingOptions["garbage"];
   readonly clock: Clock;
   readonly verifier: Verifier;
@@ -79,7 +81,7 @@ export class Transfer {
 
   constructor(parts: TransferParts) {
     this.#parts = parts;
-    const { cluster, views, self, crypto, clock, bandwidthMbitMin, rendezvousBytesMin } = parts;
+    const { cluster, views, self, crypto, clock, bandwidthMbitMin, rendezvousBytesMin, patience } = parts;
     const { genesis } = views.chain;
     const viewAt = (instance: number): View => views.chain.at(instance);
     this.#pure = new StateTransfer({
@@ -91,6 +93,7 @@ export class Transfer {
       crypto,
       bandwidthMbitMin,
       rendezvousBytesMin,
+      patience,
     });
     this.#staging = new Staging(parts);
     this.#startedMs = clock.wallMs();

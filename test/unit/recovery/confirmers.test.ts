@@ -80,7 +80,7 @@ describe("checking a transferred state against peers' state hashes (f = 2)", () 
     const roots: Record<number, Record<number, string>> = { 1: { 10: "x" } };
     const { all } = confirmers(roots);
     expect(all.next(10, 100)).toBe(10);
-    all.computing(10);
+    all.headFor(10);
     roots[1] = { 11: "y" };
     all.add(10, "a");
     expect([...all.differed.keys()]).toEqual([1]);

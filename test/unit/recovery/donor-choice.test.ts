@@ -103,8 +103,14 @@ const cases: readonly Case[] = [
   {
     name: "retries a donor if all have been tried",
     offers: { 0: offer(50), 1: offer(60) },
-    tried: [0, 1],
+    tried: [1, 0],
     expected: [1, 60],
+  },
+  {
+    name: "retries the donor that was tried longest ago, whatever the others offer",
+    offers: { 0: offer(50), 1: offer(60) },
+    tried: [0, 1],
+    expected: [0, 50],
   },
   {
     name: "ignores the fetching replica's own offer",

@@ -70,8 +70,13 @@ describe("state transfer from stalled peers, one of them an instance ahead", () 
     expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
   });
 
-  it("succeeds if the older peer decides the newer batch while it is tentatively executed", () => {
-    const { run, peers } = oneApart();
+  it.each([
+    ["without a proof", { place: { instance: AT }, settledFrom: AT + 1 }],
+    ["and proves it", { place: { instance: AT + 1 }, settledFrom: 0 }],
+  ])("succeeds if the older peer decides the newer batch while it is tentatively executed, %s", (how, accepted) => {
+    const { run, peers, history } = oneApart();
+    if (how === "without a proof")
+      Object.assign(peers[0] ?? {}, { status: () => signedStatus(0, AT, history.digest(AT)) });
     // A trial ends between two ticks, so its result is held back until the older peer has reported the instance.
     let ticks = 0;
     const held: TransferInput[] = [];
@@ -86,7 +91,7 @@ describe("state transfer from stalled peers, one of them an instance ahead", () 
     });
     expect(held).toHaveLength(1);
     expect(run.right).toBe(true);
-    expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
+    expect(run.accepted).toMatchObject(accepted);
   });
 
   it("does not accept a forged state from the older peer, and drops no peer on a single mismatch", () => {

@@ -5,6 +5,7 @@ import { levelUnknown } from "../../../protocol/base/levels.ts";
 import { decodeChunk } from "../../../protocol/ordering/image.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
+import type { Patience } from "../../../server/recovery/patience.ts";
 import { StateTransfer } from "../../../server/recovery/state-transfer.ts";
 import type { TransferEffect, TransferInput } from "../../../server/recovery/transfer-contract.ts";
 import { apply, crypto, type Entries, type History, imageOf } from "./history.ts";
@@ -27,6 +28,7 @@ export interface RunOptions {
   /** Donors whose state is at a level that is not known here. */
   readonly beyond?: ReadonlySet<number>;
   readonly suspects?: readonly number[];
+  readonly patience?: Patience;
   /** No peer sends a STATUS. */
   readonly withoutStatus?: boolean;
 }
@@ -54,6 +56,7 @@ export class Run {
       genesis: history.view,
       self,
       crypto,
+      patience: options.patience,
       ...bound,
     });
     const { optional = false, position = 0, suspects = [] } = options;
