@@ -75,10 +75,10 @@ export class OfferPoll {
       if (!this.#pending.has(member.id)) this.#pending.set(member.id, this.#askMember(member, rootsFrom));
     }
     // Only a quorum of offers shows how new the snapshot must be, so first answers get their whole timeout.
-    // In crash mode two quorums may share only a member that has lost its disk, and nobody is late on purpose.
+    // In crash mode two quorums may share only a member whose disk was restored, and nobody is late on purpose.
     const enough = mode === "cft" ? n : quorum;
     do await waitFor(clock, ROUND_MS, Promise.all(this.#pending.values()));
-    while (this.#answers.size < n && this.offers.filter(({ isAhead }) => !isAhead).length < enough);
+    while (this.#answers.size < n && this.offers.filter(({ accepted }) => accepted !== null).length < enough);
   }
 
   /** Renews the offers during a download, without waiting. If a request fails, as on a full line, the old one stays. */

@@ -9,7 +9,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { certificateChecksAt, isVerified } from "../../protocol/ordering/certificate.ts";
 import { type ImageHeader, rootOf, rootStatement } from "../../protocol/ordering/image.ts";
-import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import { type MessageOf, WANTED_FORGOTTEN } from "../../protocol/ordering/messages.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import { higher, SIZE_BYTES_ALWAYS, sizeBound } from "../../server/recovery/donor-choice.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
@@ -20,8 +20,11 @@ export interface CheckedOffer {
   /** The member claims to be in a view that is not known here, so its certificate cannot be checked. */
   readonly isAhead: boolean;
   readonly decided: number;
-  /** The last instance that the member claims to have accepted or decided. */
-  readonly accepted: number;
+  /**
+   * The last instance that the member claims to have accepted or decided. Null if that shows nothing about freshness,
+   * because the member is ahead or has lost its journal.
+   */
+  readonly accepted: number | null;
   readonly logFirst: number;
   readonly checkpoints: readonly ImageHeader[];
   /** The roots with valid signatures. */
@@ -59,10 +62,11 @@ export function checkedOffer(
   const checks = newest && certificateChecksAt((instance) => chain.at(instance), newest);
   const known = checks !== null && checks !== "unknown";
   const valid = known && checks.every((check) => isVerified(crypto, check));
-  const accepted = Math.max(decided, newest?.instance ?? 0);
+  const isAhead = offer.view > view.id || checks === "unknown";
+  const accepted = isAhead || offer.wanted === WANTED_FORGOTTEN ? null : Math.max(decided, newest?.instance ?? 0);
   return {
     replica,
-    isAhead: offer.view > view.id || checks === "unknown",
+    isAhead,
     decided,
     accepted,
     logFirst,
@@ -90,12 +94,12 @@ export function knownDecided(chain: ViewChain, offers: readonly CheckedOffer[]):
 
 /**
  * An instance above which no write was acknowledged before these offers, unless the newest known view has ended at or
- * below it. Infinite with fewer than Q offers from that view or an earlier one. The argument is in
+ * below it. Infinite with fewer than Q offers that show what their member has accepted. The argument is in
  * docs/internals/protocol/safety.md, "Fresh backups".
  */
 export function acknowledgedBound(chain: ViewChain, offers: readonly CheckedOffer[]): number {
   const { id, quorum } = chain.newest;
-  const claims = offers.filter(({ isAhead }) => !isAhead).map(({ accepted }) => accepted);
+  const claims = offers.flatMap(({ accepted }) => accepted ?? []);
   const claim = claims.sort((a, b) => a - b)[quorum - 1];
   if (claim === undefined) return Number.POSITIVE_INFINITY;
   // The quorum that accepted a write in an earlier view may have no correct member in common with this one.

@@ -92,6 +92,12 @@ export const imageHeaderSchema: Schema<ImageHeader> = record({
   manifest: digest,
 });
 
+/**
+ * In an OFFER to a client, in place of `wanted`: the sender has lost its journal and not recovered yet, so it may have
+ * accepted more than it shows. Members get no OFFER from such a replica.
+ */
+export const WANTED_FORGOTTEN = 0xffff_ffff;
+
 /** The signature covers `rootStatement`. */
 const rootFields = { instance: u53, root: digest, signature };
 const rootRecord = record(rootFields);

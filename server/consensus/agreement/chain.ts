@@ -54,9 +54,9 @@ export class Chain {
   readonly #viewEnd: ViewEnd;
   readonly #port: ChainPort;
   #running: RunningInstance;
-  #previous: RunningInstance | null;
-  /** The last decided batch, if the state came from a checkpoint and a SYNC needed it. */
-  #lastBatch: Candidate | null = null;
+  #previous: RunningInstance;
+  /** The history digest before the last decided batch, if that batch was fetched after its state. */
+  #belowFetched: Digest | null = null;
   #upgradedAt = 0;
   /** A peer's verified certificate that came before its batch was decided here. Only a recovery keeps one. */
   #certificateAhead: Certificate | null = null;
@@ -88,9 +88,15 @@ export class Chain {
     return this.#running;
   }
 
-  /** The last decided instance; null if its batch is not known. */
-  get previous(): RunningInstance | null {
+  /** The last decided instance. If its state was fetched, it has no journal record, and at first no batch. */
+  get previous(): RunningInstance {
     return this.#previous;
+  }
+
+  /** The last decided batch and the history digest before it, if `supplyLast` has brought what the journal lacks. */
+  get lastFetched(): { readonly bytes: Uint8Array; readonly previous: Digest } | null {
+    const candidate = this.#previous.candidates.get(this.lastDecided.digest);
+    return candidate && this.#belowFetched ? { bytes: candidate.bytes, previous: this.#belowFetched } : null;
   }
 
   get leader(): ReplicaId {
@@ -141,14 +147,13 @@ export class Chain {
   }
 
   /** Restores the last instance decided before startup, because a SYNC may refer to it. */
-  #previousOf({ lastRecord, lastDecided, regency }: Start): RunningInstance | null {
-    if (!lastRecord) return null;
-    const { instance } = lastDecided;
+  #previousOf({ lastRecord, lastDecided, regency }: Start): RunningInstance {
+    const previous = new RunningInstance({ instance: lastDecided.instance, regency, sinceUs: 0 });
+    if (!lastRecord) return previous;
     const { digest, batchDigest, batch: bytes } = lastRecord;
     const { crypto, view } = this.#context;
     const batch = decodeBatch(crypto, bytes);
     const next = viewAfter(crypto, view, batch);
-    const previous = new RunningInstance({ instance, regency, sinceUs: 0 });
     previous.candidates.set(digest, { digest, batchDigest, bytes, batch, next, votable: true });
     previous.lastRecord = { digest, certification: null, certified: true, durable: true };
     return previous;
@@ -168,10 +173,8 @@ export class Chain {
   }
 
   candidate(instance: number, digest: Digest): Candidate | null {
-    for (const running of [this.#running, this.#previous]) {
-      if (running?.instance === instance) return running.candidates.get(digest) ?? null;
-    }
-    return instance === this.lastDecided.instance && this.#lastBatch?.digest === digest ? this.#lastBatch : null;
+    const running = [this.#running, this.#previous].find((each) => each.instance === instance);
+    return running?.candidates.get(digest) ?? null;
   }
 
   fetchBatch(instance: number, digest: Digest, sources: readonly ReplicaId[]): void {
@@ -198,7 +201,8 @@ export class Chain {
     const below: Position = { instance: instance - 1, digest: previous, timestampMs: 0 };
     const candidate = candidateOf(this.#context, this.#policy, below, bytes);
     if (isRejection(candidate) || candidate.digest !== digest) return false;
-    this.#lastBatch = candidate;
+    this.#previous.candidates.set(digest, candidate);
+    this.#belowFetched = previous;
     this.#context.tell((part) => part.onBatches?.());
     return true;
   }
@@ -243,6 +247,7 @@ export class Chain {
     const envelopes = proposal?.candidate.digest === digest ? proposal.envelopes : [];
     this.#context.emit({ type: "decide", decision: { instance, digest, batch, envelopes } });
     this.#previous = decided;
+    this.#belowFetched = null;
     this.#running = new RunningInstance({
       instance: instance + 1,
       regency: this.#regency.number,

@@ -191,19 +191,21 @@ export class Ordering implements AgreementListener {
   }
 
   /**
-   * Votes on the batch that a SYNC selected for the running or the last decided instance. Its requests and timestamp
-   * are not validated again, because the members that accepted it have done so.
+   * Votes on the batch that a SYNC selected for the running instance. Its requests and timestamp are not validated
+   * again, because the members that accepted it have done so.
    */
-  voteOnSelected(instance: number, candidate: Candidate): void {
-    // Members that have not decided this instance may need this replica's votes for a quorum in the new regency.
-    const revoting = instance === this.chain.lastDecided.instance;
-    const running = revoting ? this.chain.previous : this.#running;
-    if (running?.instance !== instance) return;
-    if (revoting && running.round.regency !== this.#regency.number)
-      running.round = new VotingRound(this.#regency.number);
-    this.#revotingIn = revoting ? instance : null;
-    running.candidates.set(candidate.digest, candidate);
-    running.round.proposal ??= trustedProposal(this.#context, null, candidate);
+  voteOnSelected(candidate: Candidate): void {
+    this.#running.candidates.set(candidate.digest, candidate);
+    this.#running.round.proposal ??= trustedProposal(this.#context, null, candidate);
+  }
+
+  /** A SYNC has selected the last decided instance. Members that have not decided it may need this replica's votes. */
+  voteAgain(): void {
+    const { previous, lastDecided } = this.chain;
+    if (previous.round.regency !== this.#regency.number) previous.round = new VotingRound(this.#regency.number);
+    this.#revotingIn = previous.instance;
+    const candidate = previous.candidates.get(lastDecided.digest);
+    if (candidate) previous.round.proposal ??= trustedProposal(this.#context, null, candidate);
   }
 
   /** A SYNC without accept records carries the synchronizer's own batch, which is validated like a PROPOSE. */
@@ -273,7 +275,7 @@ export class Ordering implements AgreementListener {
   onStatus(from: ReplicaId, { decided, digest }: MessageOf<"STATUS">): void {
     const { instance, round } = this.#running;
     // Ignore the claim before the SYNC, because a decision would wrongly mark the regency as synced.
-    if (decided !== instance || !this.#regency.isSynced || this.#context.view.mode === "cft") return;
+    if (decided !== instance || !this.#regency.isSynced) return;
     if (round.accepts.has(from)) return;
     round.accepts.add({ sender: from, digest, signature: EMPTY, standing: "valid" });
     this.progress();
@@ -281,11 +283,11 @@ export class Ordering implements AgreementListener {
 
   /** True if the last instance was decided without this replica's ACCEPT, which the others may still need. */
   get owesAccept(): boolean {
-    const round = this.chain.previous?.round;
+    const { round } = this.chain.previous;
     const { proposal } = this.#running.round;
     // With a certification, the ACCEPT is sent anyway. A recent proposal gets time to show that the others are not
     // stuck.
-    if (!round || round.certification || (proposal && this.#context.nowUs - proposal.sinceUs < STUCK_US)) return false;
+    if (round.certification || (proposal && this.#context.nowUs - proposal.sinceUs < STUCK_US)) return false;
     const { mode, quorum } = this.#context.view;
     return mode === "bft" && round.accepts.count(this.chain.lastDecided.digest) >= quorum;
   }
@@ -310,7 +312,7 @@ export class Ordering implements AgreementListener {
     const rejection = this.#consider(message, message.batch, message.envelopes);
     // If the leader's previous batch was not the one decided, a pipelined PROPOSE may have an old timestamp. That is
     // not its fault.
-    const proposed = this.chain.previous?.round.proposal?.candidate.digest === this.chain.lastDecided.digest;
+    const proposed = this.chain.previous.round.proposal?.candidate.digest === this.chain.lastDecided.digest;
     return rejection?.code === "PROPOSE_TIMESTAMP" && !proposed ? null : rejection;
   }
 
@@ -365,7 +367,9 @@ export class Ordering implements AgreementListener {
     while (this.#running !== before && !this.chain.upgrading) {
       before = this.#running;
       const revoted = this.#revoted;
-      if (revoted) this.#vote(revoted);
+      // Without a journal record there can be no ACCEPT. This replica's STATUS takes its place.
+      if (revoted?.lastRecord) this.#vote(revoted);
+      else if (revoted) this.#voting.writeDecided(revoted);
       this.#vote(before);
       this.#decide();
     }

@@ -8,8 +8,8 @@
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
-import type { MessageOf } from "../../../protocol/ordering/messages.ts";
-import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { type MessageOf, WANTED_FORGOTTEN } from "../../../protocol/ordering/messages.ts";
+import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { AgreementContext } from "./context.ts";
 import type { OfferFacts } from "./effects.ts";
 import type { Ordering } from "./ordering.ts";
@@ -42,11 +42,12 @@ export class Serving {
     this.#synchronization = synchronization;
   }
 
-  /** The core's part of an OFFER to a non-member. */
+  /** The core's part of an OFFER. */
   get offerFacts(): OfferFacts {
     const { view, regency } = this.#ordering.place;
     const newest = this.#ordering.chain.newestAccepted;
-    return { view, regency, wanted: this.#synchronization.askedFor, decided: this.#decided, newest, yourWrite: null };
+    const wanted = this.#voteRecovery.forgotten ? WANTED_FORGOTTEN : this.#synchronization.askedFor;
+    return { view, regency, wanted, decided: this.#decided, newest, yourWrite: null };
   }
 
   /** Only journaled decisions are served. */
@@ -75,11 +76,34 @@ export class Serving {
     return true;
   }
 
-  onFetchHistory(to: ReplicaId, message: MessageOf<"FETCH_HISTORY">): void {
-    const upTo = Math.min(message.to, this.#decided);
-    if (message.from > 0 && message.from <= upTo) {
-      this.#context.emit({ type: "serveHistory", to, from: message.from, upTo });
+  onFetchHistory(to: ReplicaId, { from, to: last }: MessageOf<"FETCH_HISTORY">): void {
+    const { previous, newestAccepted } = this.#ordering.chain;
+    if (from === previous.instance && !previous.lastRecord && this.#serveFetched(to)) return;
+    // A member with a fetched state asks for its last batch, which all others may have only accepted. Like any batch
+    // in a HISTORY, it counts for nothing without a proof.
+    const isAccepted = from === last && from === newestAccepted?.instance;
+    const upTo = isAccepted ? last : Math.min(last, this.#decided);
+    if (from > 0 && from <= upTo) this.#context.emit({ type: "serveHistory", to, from, upTo });
+  }
+
+  /**
+   * Serves the last batch of a fetched state, as for a trial. False if it must be fetched first; the peer asks again.
+   */
+  #serveFetched(to: ReplicaId): boolean {
+    const { chain, place } = this.#ordering;
+    const { lastFetched, lastDecided } = chain;
+    const { instance, digest } = lastDecided;
+    const { view, firstInstance } = this.#context;
+    if (instance < firstInstance || !memberOf(view, to)) return false;
+    if (!lastFetched) {
+      const others = view.members.map(({ id }) => id).filter((id) => id !== to);
+      chain.fetchBatch(instance, digest, others);
+      return false;
     }
+    const { bytes, previous } = lastFetched;
+    if (this.#mayServe(to, digest, bytes.length))
+      this.#context.send(to, { type: "HISTORY", ...place, from: instance, previous, batches: [bytes], proof: null });
+    return true;
   }
 
   onFetchOffer(to: ReplicaId, { rootsFrom }: MessageOf<"FETCH_OFFER">): void {

@@ -390,15 +390,14 @@ export class Synchronization implements AgreementListener {
     if (at.decided === at.instance) {
       // A faulty synchronizer may send two valid SYNCs. The second one must not halt this replica.
       if (selection.digest !== at.digest) return reject("ignore", "SYNC_CONTRADICTS");
-      const candidate = this.#ordering.chain.candidate(at.instance, at.digest);
-      if (candidate) this.#ordering.voteOnSelected(at.instance, candidate);
+      this.#ordering.voteAgain();
       return null;
     }
     const candidate = this.#ordering.chain.candidateOf(batch);
     if (isRejection(candidate)) return candidate;
     // Otherwise a synchronizer could attach any batch to valid STOPDATAs, and so replace a decided one.
     if (candidate.digest !== selection.digest) return reject("ignore", "SYNC_BATCH");
-    this.#ordering.voteOnSelected(at.instance, candidate);
+    this.#ordering.voteOnSelected(candidate);
     return null;
   }
 

@@ -58,11 +58,24 @@ export class Voting {
   }
 
   write(running: RunningInstance): void {
-    const { round, instance } = running;
+    const { round } = running;
     const { proposal } = round;
     if (!proposal || round.ownWrite || !this.#permission.mayWrite(running)) return;
     const { digest, votable } = proposal.candidate;
     if (!votable || !this.#endorsed(proposal, round.writes.count(digest))) return;
+    this.#sendWrite(running, digest);
+  }
+
+  /** Votes for the last decided batch by its digest alone, which is all that a replica with a fetched state has. */
+  writeDecided(running: RunningInstance): void {
+    const { instance, digest } = this.#chain.lastDecided;
+    assert(running.instance === instance, "only the last decided instance is voted on without its batch");
+    if (this.#context.view.mode === "cft" || running.round.ownWrite || !this.#permission.mayWrite(running)) return;
+    this.#sendWrite(running, digest);
+  }
+
+  #sendWrite(running: RunningInstance, digest: Digest): void {
+    const { round, instance } = running;
     this.#assertFollowsJournal(running);
     assert(!this.#chain.upgrading, "no WRITE is sent before a decided UPGRADE is executed");
     const { self, signer, cluster } = this.#context;

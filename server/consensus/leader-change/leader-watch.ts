@@ -167,7 +167,7 @@ export class LeaderWatch implements Listener {
   /** Delays measured while catching up say nothing about the leader. */
   onDecided(led: LedInstance | null): void {
     const { nowUs, allowance } = this.#context;
-    allowance.decided(nowUs, this.#parts.ordering.chain.previous?.round.proposal?.sinceUs ?? null);
+    allowance.decided(nowUs, this.#parts.ordering.chain.previous.round.proposal?.sinceUs ?? null);
     this.#inclusion.decided(nowUs);
     this.#suspicion.decided(nowUs, this.#parts.catchUp.behind ? null : led);
   }

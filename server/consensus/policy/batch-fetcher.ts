@@ -45,7 +45,7 @@ export class BatchFetcher implements Listener {
   onBatchMissing(instance: number, digest: Digest, sources: readonly ReplicaId[]): void {
     const { lastDecided, running, acting } = this.#chain;
     const { nowUs, view, arrivals } = this.#context;
-    // A synchronizer whose state came from a checkpoint never had the last decided batch, but needs it for its SYNC.
+    // A replica whose state came from a checkpoint never had the last decided batch, but a SYNC or a trial needs it.
     if (instance === lastDecided.instance && digest === lastDecided.digest) this.#askForLast(sources);
     if (running.instance !== instance) return;
     // Votes overtake a large batch. Fetching it now would put a second copy on a link that is already slow.

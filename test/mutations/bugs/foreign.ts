@@ -74,8 +74,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: a suspect's batch is tried late, and after those of other members",
     foundBy: "test/unit/recovery/one-apart.test.ts",
     file: "server/recovery/trial.ts",
-    find: "donors.forTrial(confirmers.at(end + 1))",
-    replace: "confirmers.at(end + 1)",
+    find: "donors.forTrial(this.waitingAt(instance))",
+    replace: "this.waitingAt(instance)",
   },
   {
     name: "trial-level-drops-the-donor",
@@ -139,8 +139,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: an offer from an unknown view bounds nothing",
     foundBy: "test/unit/apps/backup/bound.test.ts",
     file: "apps/backup/plan.ts",
-    find: "offers.filter(({ isAhead }) => !isAhead)",
-    replace: "offers",
+    find: "const accepted = isAhead ||",
+    replace: "const accepted =",
   },
   {
     name: "backup-stays-in-its-view",

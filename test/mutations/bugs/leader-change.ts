@@ -339,7 +339,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/scenario/scenario.test.ts",
     search: "core",
     file: "server/consensus/agreement/synchronization.ts",
-    find: "if (candidate) this.#ordering.voteOnSelected(at.instance, candidate);",
+    find: "this.#ordering.voteAgain();",
     replace: "",
   },
   {

@@ -403,8 +403,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6, crash mode: a checkpoint with log above it that nobody has any more is taken all the same",
     foundBy: "test/unit/recovery/crash-mode.test.ts",
     file: "server/recovery/attempt.ts",
-    find: "if (!needsRoots) this.#believe(); else {",
-    replace: "{",
+    find: "if (isLast && view.rootWitnesses === 0) {",
+    replace: "if (false) {",
   },
   {
     name: "crash-mode-quorum-one-less",

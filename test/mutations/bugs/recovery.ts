@@ -205,8 +205,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: a donor that no roots confirm is replaced even if all others have failed before",
     foundBy: "test/unit/recovery/trickling.test.ts",
     file: "server/recovery/attempt.ts",
-    find: "if (other || exhausted)",
-    replace: "if (other)",
+    find: "return other && {",
+    replace: "return isLast ? null : {",
   },
   {
     name: "silence-limit-never-grows",
@@ -286,8 +286,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: what nobody has proven for long is not waited for: a root right above the proven log is compared on trial",
     foundBy: "test/unit/recovery/one-apart.test.ts",
     file: "server/recovery/attempt.ts",
-    find: "if (!this.#replay(next) && this.#provenEnd === instance) this.#towardsTrial(instance);",
-    replace: "this.#replay(next);",
+    find: "if (!this.#replay(next) && this.#isStuck)",
+    replace: "if (!this.#replay(next) && this.#isStuck && !this.#lacksLogToRoot)",
   },
   {
     name: "dead-donor-for-ever",
@@ -304,8 +304,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: others that stand one instance apart for good do not hold a transfer up",
     foundBy: "test/unit/recovery/one-apart.test.ts",
     file: "server/recovery/attempt.ts",
-    find: "this.#towardsTrial(this.#reachable);",
-    replace: "return;",
+    find: "this.#reachable + 1);",
+    replace: "this.#reachable);",
   },
   {
     name: "tried-is-matched",
@@ -313,7 +313,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: whoever's batch is tried vouches only with an equal root",
     foundBy: "test/unit/recovery/one-apart.test.ts",
     file: "server/recovery/confirmers.ts",
-    find: "this.at(instance).filter((id) => this.#options.rootsOf(id).get(instance) === root);",
+    find: "this.at(instance).filter((id) => this.#rootsOf(id).get(instance) === root);",
     replace: "this.at(instance);",
   },
   {

@@ -21,6 +21,8 @@ export interface Losses {
   readonly f: number;
   /** How many members miss the last writes. */
   readonly lagging: number;
+  /** What happens to each member that has the last writes. After f lost disks, the next member only restarts. */
+  readonly fates: readonly (typeof FATES)[number][];
   /** Whether the members' fates strike before the backup begins, or during it. */
   readonly before: boolean;
   /** The members that are down return after this long. */
@@ -32,6 +34,7 @@ function drawLosses(random: Random): Losses {
   return {
     f,
     lagging: random.pick([0, 1, f, f]),
+    fates: Array.from({ length: 2 * f + 1 }, () => random.pick(FATES)),
     before: random.chance(0.6),
     downSeconds: random.pick([2, 20, 10_000, 10_000]),
   };
@@ -91,10 +94,10 @@ export class LostDisksRun {
   }
 
   #strike(machines: readonly Machine[]): void {
-    const { f, downSeconds } = this.#losses;
+    const { f, fates, downSeconds } = this.#losses;
     let lost = 0;
     for (const machine of machines) {
-      const fate = this.#random.pick(FATES);
+      const fate = fates[machine.self] ?? "runs";
       if (fate === "runs") continue;
       machine.crash({ keep: "none", linger: false });
       if (fate === "loses its disk" && lost++ < f) machine.disk.lose();
