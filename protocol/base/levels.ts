@@ -98,6 +98,12 @@ export const SINCE = {
   batchBounds: 12,
   /** The first snapshot of a `snapshotted` service is stored even if it is empty. */
   emptySnapshots: 12,
+  /** A `snapshotted` service is told of revoked clients. */
+  snapshottedRevocations: 12,
+  /** No refusal or result names a key from the state that its client may not read. */
+  hiddenKeys: 12,
+  /** Unordered answers without a revision say how recent they are, if the request asks for it. */
+  datedReads: 12,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

@@ -5,7 +5,7 @@
  *
  * Entries: the key "" has the length of the snapshot (u53). The key of a chunk is its number (4 bytes, big-endian).
  */
-import { concat, sameBytes } from "../../protocol/base/bytes.ts";
+import { concat, type Digest, sameBytes } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
@@ -24,11 +24,11 @@ const LENGTH_KEY = "";
 const CHUNK_BYTES = 16 * 1024;
 
 /**
- * A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. Its
- * `onClientsRevoked` is not called.
+ * A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. Below
+ * level 12, its `onClientsRevoked` is not called, and its first snapshot must not be empty.
  */
 export interface SnapshottedService extends Omit<Service, "load"> {
-  /** The whole state. After the same batches, every replica must return the same bytes, and at least one. */
+  /** The whole state. After the same batches, every replica must return the same bytes. */
   snapshot(): Uint8Array;
   /**
    * Restores the state from a snapshot. Called at most once, before any other function. @throws Malformed if the bytes
@@ -47,6 +47,8 @@ class SnapshotKeeper implements Service {
   readonly #service: SnapshottedService;
   readonly #level: () => number;
   #stored: Uint8Array = new Uint8Array(0);
+  /** False until a snapshot is stored. Until then, a restart gives the service its initial state. */
+  #hasEntries = false;
   /** Set if `#stored` may share memory with the service, and so may differ from the entries. */
   #shared = false;
   /** The length and chunks of the snapshot being loaded; otherwise 0 and empty. */
@@ -78,6 +80,7 @@ class SnapshotKeeper implements Service {
       const reader = new Reader(value);
       this.#length = reader.u53();
       reader.end();
+      this.#hasEntries = true;
     } else {
       const left = this.#length - this.#loaded.length * CHUNK_BYTES;
       const fits = left > 0 && value.length === Math.min(left, CHUNK_BYTES);
@@ -103,9 +106,15 @@ class SnapshotKeeper implements Service {
     return this.#service.execute(command, context);
   }
 
+  onClientsRevoked(clients: ReadonlySet<Digest>): void {
+    if (this.#level() < SINCE.snapshottedRevocations || !this.#service.onClientsRevoked) return;
+    this.#touched = true;
+    this.#service.onClientsRevoked(clients);
+  }
+
   endBatch(): void {
     this.#service.endBatch?.();
-    if (this.#touched || this.#service.endBatch) this.#store(this.#service.snapshot());
+    if (this.#touched || this.#service.endBatch || this.#lacksEntries) this.#store(this.#service.snapshot());
   }
 
   query(command: Uint8Array): Uint8Array | null {
@@ -130,7 +139,14 @@ class SnapshotKeeper implements Service {
   }
 
   get wakeMs(): number | null | undefined {
-    return this.#service.wakeMs;
+    return this.#lacksEntries ? 0 : this.#service.wakeMs;
+  }
+
+  /**
+   * A command at a lower level may have left an empty snapshot, so the first one is stored without waiting for more.
+   */
+  get #lacksEntries(): boolean {
+    return !this.#hasEntries && this.#level() >= SINCE.emptySnapshots;
   }
 
   /** Missing trailing chunks can be detected only after all entries are loaded. */
@@ -147,7 +163,8 @@ class SnapshotKeeper implements Service {
     const before = this.#stored;
     const rewrites = copies && this.#shared;
     this.#shared = !copies;
-    if (!rewrites && sameBytes(snapshot, before)) return;
+    const storesLength = this.#lacksEntries || snapshot.length !== before.length;
+    if (!storesLength && !rewrites && sameBytes(snapshot, before)) return;
     const end = Math.max(snapshot.length, before.length);
     for (let at = 0; at < end; at += CHUNK_BYTES) {
       const chunk = snapshot.subarray(at, at + CHUNK_BYTES);
@@ -155,7 +172,8 @@ class SnapshotKeeper implements Service {
       else if (rewrites || !sameBytes(chunk, before.subarray(at, at + CHUNK_BYTES)))
         this.#state.set(chunkKey(at / CHUNK_BYTES), chunk);
     }
-    if (snapshot.length !== before.length) this.#state.set(LENGTH_KEY, new Writer(8).u53(snapshot.length).finish());
+    if (storesLength) this.#state.set(LENGTH_KEY, new Writer(8).u53(snapshot.length).finish());
+    this.#hasEntries ||= storesLength;
     this.#stored = snapshot;
   }
 }

@@ -1,8 +1,13 @@
-/** A service may return the same Buffer from every `snapshot()`, and change it in place. */
+/** What `snapshotted` stores and passes on at each level. */
 import { expect, test } from "vitest";
+import { bytesOf, EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
+import { encodeRevocation } from "../../../protocol/ordering/grants.ts";
+import { decodeResults } from "../../../protocol/store/commands.ts";
 import type { ExecutionContext, ServiceState } from "../../../server/service/contract.ts";
 import { snapshotted } from "../../../server/service/snapshotted.ts";
-import { LEVEL_6 } from "../../support/levels.ts";
+import { LEVEL_6, LEVEL_11, LEVEL_12 } from "../../support/levels.ts";
+import { request } from "./fixtures.ts";
+import { id, Shared } from "./rules/fixture.ts";
 
 function counter(level: () => number) {
   const entries = new Map<string, Uint8Array>();
@@ -42,4 +47,63 @@ test("a custom service's snapshot chunks are copied on load, because the store r
   service.load("\0\0\0\0", reused);
   service.load("\0\0\0\x01", reused.fill(2).subarray(0, 20_000 - 16 * 1024));
   expect([memory[0], memory.at(-1)]).toEqual([1, 2]);
+});
+
+/** Its state is the client that sent the last command, until that client is revoked. An empty command frees it. */
+function holder(level: number) {
+  const service = snapshotted(() => {
+    let held = utf8("initial");
+    return {
+      execute: (command, { client }) => (held = command.length === 0 ? EMPTY : bytesOf(client)),
+      query: () => held,
+      onClientsRevoked: (clients) => {
+        if (clients.has(latin1(held))) held = utf8("released");
+      },
+      snapshot: () => held,
+      install: (snapshot) => {
+        held = snapshot;
+      },
+    };
+  });
+  const cluster = new Shared({ level }, { service });
+  const send = (command: Uint8Array) =>
+    cluster.one(request({ client: id("bob"), session: cluster.nowMs * 1_000, commands: [command] }), cluster.nowMs);
+  const revoke = () => cluster.submit(cluster.signed("revoke", encodeRevocation(id("bob"))));
+  const afterRestart = (): string => {
+    cluster.restart();
+    const answer = cluster.executor.query(request({ client: id("alice"), kind: "unordered", commands: [EMPTY] }));
+    return latin1(decodeResults(answer?.result as Uint8Array)[0] as Uint8Array);
+  };
+  return { cluster, send, revoke, afterRestart };
+}
+
+test.each([
+  [LEVEL_12, ""],
+  [LEVEL_11, "initial"],
+])("at level %i, a service whose first snapshot is empty restarts with the state %j", (level, state) => {
+  const { send, afterRestart } = holder(level);
+  send(EMPTY);
+  expect(afterRestart()).toBe(state);
+});
+
+test("an empty snapshot from a lower level is stored after the upgrade, in one batch that the service asks for", () => {
+  const { cluster, send, afterRestart } = holder(LEVEL_11);
+  send(EMPTY);
+  expect(cluster.executor.wakeMs).toBeNull();
+  cluster.upgrade(LEVEL_12);
+  expect(cluster.executor.wakeMs).toBe(0);
+  cluster.batch([]);
+  expect(cluster.executor.wakeMs).toBeNull();
+  expect(afterRestart()).toBe("");
+  expect(cluster.executor.wakeMs).toBeNull();
+});
+
+test.each([
+  [LEVEL_12, "is told of a revoked client, and its change is stored", "released"],
+  [LEVEL_11, "is not told of a revoked client", id("bob")],
+])("at level %i, a snapshotted service %s", (level, _, state) => {
+  const { send, revoke, afterRestart } = holder(level);
+  send(utf8("take"));
+  expect(revoke()).toEqual({ type: "executed" });
+  expect(afterRestart()).toBe(state);
 });
