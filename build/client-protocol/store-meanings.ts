@@ -52,7 +52,8 @@ export const RESULT_MEANINGS: Readonly<Record<StoreResult["type"], string>> = {
   written: "The key after the write.",
   conflict: "Nothing has changed. `modRevision` is the key's, or 0 if it is missing.",
   deleted: "`revision` is that of the deletion.",
-  deletedRange: "`deleted` is the number of keys.",
+  deletedRange:
+    "`deleted` is the number of keys. `next` is the command's `from` if the client may not read the next key.",
   txn: "`succeeded`: all conditions held. `results` has one item for each operation of the branch that ran.",
   found: "The key's newest version.",
   absent: "The key does not exist at the store's `revision`.",

@@ -130,6 +130,8 @@ export class Replies {
     if (!isUnordered(lane)) sender.keysKnown = true;
     this.#requests.measure(entry, now);
     const results = decoded(() => decodeResults(result));
+    // A date has done its work once a quorum agrees on it.
+    if (lane === "query" && !isRejection(results) && results.length === calls.length + 1) results.pop();
     if (isRejection(results) || results.length !== calls.length) {
       const what = isRejection(results) ? results.code : "RESULT_COUNT";
       this.#fail(entry, (call) => undecodable(call, what), { type: "executed" });

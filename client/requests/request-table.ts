@@ -8,7 +8,7 @@
 
 import { evictOldest } from "../../protocol/base/eviction.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
-import { LOCAL_READ, type ResolveTarget } from "../../protocol/ordering/request.ts";
+import { DATED_READ, LOCAL_READ, type ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Resolution } from "../../protocol/store/commands.ts";
 import { type InFlight, isUnordered, LANE_KINDS } from "./call.ts";
 import type { FirstSequences } from "./session-opening.ts";
@@ -62,7 +62,7 @@ export class RequestTable {
   }
 
   nextUnordered(local = false): { sequence: number; ackedBelow: number } {
-    return { sequence: this.#nextUnordered++, ackedBelow: local ? LOCAL_READ : 0 };
+    return { sequence: this.#nextUnordered++, ackedBelow: local ? LOCAL_READ : DATED_READ };
   }
 
   add(entry: InFlight): void {

@@ -26,6 +26,11 @@ export type RequestKind = (typeof REQUEST_KINDS)[number];
  * linearizable read. Earlier releases ignore it.
  */
 export const LOCAL_READ = 1;
+/**
+ * The `ackedBelow` value of a linearizable read whose results may end with a date (protocol section 3, "Dated reads").
+ * Earlier releases ignore it.
+ */
+export const DATED_READ = 2;
 
 export interface RequestFields {
   readonly cluster: Digest;
@@ -33,8 +38,8 @@ export interface RequestFields {
   readonly session: number;
   readonly sequence: number;
   /**
-   * The client has finished all lower sequence numbers, so their replies may be dropped. At most `sequence`; 0 or
-   * `LOCAL_READ` in an unordered request.
+   * The client has finished all lower sequence numbers, so their replies may be dropped. At most `sequence`; 0,
+   * `LOCAL_READ` or `DATED_READ` in an unordered request.
    */
   readonly ackedBelow: number;
   readonly kind: RequestKind;

@@ -40,12 +40,23 @@ export function forbiddenText(client: string, what: string): string {
 }
 
 export function changeText(verb: "write" | "delete", key: string, rule: NamedRule | null = null): string {
-  const where = rule ? ` (rule ${rule.kind} for ${keyText(rule.prefix)})` : "";
-  return `${verb} ${keyText(key)}${where}`;
+  return `${verb} ${keyText(key)}${ruleText(rule)}`;
 }
 
-export function revocationText(key: string): string {
-  return `revoke this lease: it has no right to write ${keyText(key)}; the lease can expire`;
+/** For a key that the client may not read. It appears cut off after `prefix`, which the client knows. */
+export function hiddenDeletionText(prefix: string, rule: NamedRule | null): string {
+  const start = keyText(prefix);
+  return `delete ${start.endsWith("...") ? start : `${start}...`}${ruleText(rule)}`;
+}
+
+function ruleText(rule: NamedRule | null): string {
+  return rule ? ` (rule ${rule.kind} for ${keyText(rule.prefix)})` : "";
+}
+
+/** `key` is null if the client may not read it. */
+export function revocationText(key: string | null): string {
+  const what = key === null ? "one of its keys" : keyText(key);
+  return `revoke this lease: it has no right to write ${what}; the lease can expire`;
 }
 
 export const HISTORY_REMOVAL_TEXT = "delete history while there is a default quota; use kv compact --propose";

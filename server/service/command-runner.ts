@@ -3,6 +3,7 @@
  * sections 2 and 8).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { Writer } from "../../protocol/base/layout.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import {
   BATCH_WORK_MAX,
@@ -13,13 +14,14 @@ import {
 } from "../../protocol/base/limits.ts";
 import { countCommands, uncountedCommands } from "../../protocol/ordering/command-count.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
-import type { Request } from "../../protocol/ordering/request.ts";
+import { DATED_READ, type Request } from "../../protocol/ordering/request.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
 import type { FoundWork } from "./batch-work.ts";
 import type { Charges } from "./charges.ts";
 import type { Resource, Service } from "./contract.ts";
-import { mayDoAll, missingRight, permits } from "./rights/grants.ts";
+import { type Grants, mayDoAll, missingRight, permits } from "./rights/grants.ts";
 import type { ReplicatedState } from "./state.ts";
+import type { ChangedBy } from "./store-extension.ts";
 
 /**
  * An unordered request that reaches this cost before its last command must be ordered, so that it cannot block the
@@ -67,6 +69,8 @@ interface Parts {
   readonly state: ReplicatedState;
   readonly charges: Charges;
   readonly level: () => number;
+  readonly record: { readonly next: number };
+  readonly grants: Pick<Grants, "parentOf">;
 }
 
 export class CommandRunner {
@@ -74,6 +78,8 @@ export class CommandRunner {
   readonly #state: ReplicatedState;
   readonly #charges: Charges;
   readonly #level: () => number;
+  readonly #record: Parts["record"];
+  readonly #grants: Parts["grants"];
   #queryCost = 0;
   readonly #found = { work: 0, localWork: 0 };
   /** The cost that the service has reported since `takeWork`, and what its accesses to the state add. */
@@ -82,7 +88,9 @@ export class CommandRunner {
   /** `RequestBounds.work` at the last `takeWork`. */
   #takenWork = 0;
 
-  constructor({ service, state, charges, level }: Parts) {
+  constructor({ service, state, charges, level, record, grants }: Parts) {
+    this.#record = record;
+    this.#grants = grants;
     this.#service = service;
     this.#state = state;
     this.#charges = charges;
@@ -112,14 +120,15 @@ export class CommandRunner {
     return found;
   }
 
-  /** See `Executor.query`. */
-  query(request: Request, rights: Rights | null): Uint8Array | null {
+  /** See `Executor.query`. `instance` is the last executed one. */
+  query(request: Request, rights: Rights | null, instance: number): Uint8Array | null {
     this.#queryCost = COMMAND_COST * uncountedCommands(request.commands);
     // Declining needs no level, because the client then sends smaller requests, or has them ordered.
     if (rights === null || this.#countDecodable(request) < request.commands.length) return null;
     const results = new Array<Uint8Array>(request.commands.length);
     let done = 0;
     let bytes = 0;
+    let changedBy: ChangedBy | undefined;
     for (const command of request.commands) {
       if (bytes >= REQUEST_RESULTS_BYTES_MAX || this.#queryCost >= QUERY_COST_MAX) return this.#discard(bytes);
       this.#state.accessCost = 0;
@@ -131,8 +140,28 @@ export class CommandRunner {
       if (done > 0 && result.length > replyBytesLeft(bytes, 1)) return this.#discard(bytes + result.length);
       bytes += result.length;
       results[done++] = result;
+      if (changedBy !== "clients")
+        changedBy = (refusal ? this.#rightsChangedBy(request.client) : this.#service.queryChangedBy) ?? changedBy;
     }
+    if (changedBy && request.ackedBelow === DATED_READ && this.#level() >= SINCE.datedReads)
+      results.push(this.#date(changedBy, instance));
     return encodeResults(results);
+  }
+
+  /** A party can change the rights of the clients that it has added. */
+  #rightsChangedBy(client: Digest): ChangedBy {
+    return this.#grants.parentOf(client) === null ? "statements" : "clients";
+  }
+
+  /**
+   * Differs before and after a change, even one that was reverted (protocol section 3, "Dated reads"). With the
+   * instance, answers also differ after every write, so it is left out where that is safe.
+   */
+  #date(changedBy: ChangedBy, instance: number): Uint8Array {
+    return new Writer(16)
+      .u53(this.#record.next)
+      .u53(changedBy === "clients" ? instance : 0)
+      .finish();
   }
 
   #discard(resultBytes: number): null {

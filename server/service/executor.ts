@@ -203,7 +203,7 @@ export class Executor {
    * request must be ordered: a command is not a query, the results do not fit into one reply, or the cost is too high.
    */
   query(request: Request): { readonly result: Uint8Array; readonly revision: number } | null {
-    const result = this.#parts.commands.query(request, this.rightsOf(request.client));
+    const result = this.#parts.commands.query(request, this.rightsOf(request.client), this.#applied.instance);
     return result && { result, revision: this.revision };
   }
 

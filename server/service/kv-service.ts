@@ -39,7 +39,7 @@ import { isPlain, PlainCommands } from "./store/plain-commands.ts";
 import { answered, REQUEST_FULL, Refusal, refused } from "./store/refusal.ts";
 import { countDecodable } from "./store/request-size.ts";
 import { WorkMeter } from "./store/work.ts";
-import type { RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
+import type { ChangedBy, RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
 import { ValueCache } from "./value-cache.ts";
 
 /** Default size of the cache of encoded answers to `get`. */
@@ -92,6 +92,7 @@ export class KvService implements Service {
   readonly #guard: Guard;
   readonly #parts: Parts;
   #leasesIndexed = false;
+  #queryChangedBy: ChangedBy | undefined;
   #batch: Pick<OrderedBatch, "instance" | "timestampMs"> = { instance: 0, timestampMs: 0 };
   /** The last command whose rights were checked, cached because it is usually executed next. */
   readonly #checked = new LastEntry<Uint8Array, StoreCommand | null>();
@@ -129,7 +130,13 @@ export class KvService implements Service {
     this.#parts = {
       store: this.#store,
       plain: new PlainCommands(leased, answers, this.#level),
-      keys: new KeyCommands({ store: leased, history: this.#store, leases: this.#leases, level: this.#level }),
+      keys: new KeyCommands({
+        store: leased,
+        history: this.#store,
+        leases: this.#leases,
+        level: this.#level,
+        hides: (key) => this.#guard.hides(key),
+      }),
       leases: this.#leases,
       guard: this.#guard,
       parties: new PartyCommands(this.#guard, usage),
@@ -294,10 +301,13 @@ export class KvService implements Service {
   query(bytes: Uint8Array): Uint8Array | null {
     const command = this.#decode(bytes);
     this.#meter.beginCommand();
+    this.#queryChangedBy = undefined;
     if (command === null) return MALFORMED;
+    const row = rowOf(command);
+    this.#queryChangedBy = row.changedBy?.(this.#parts, command);
     // Not `answered`, which would allocate a closure for each get.
     try {
-      const outcome = rowOf(command).query?.(this.#parts, command);
+      const outcome = row.query?.(this.#parts, command);
       return outcome ? encoded(outcome) : null;
     } catch (error) {
       if (error instanceof Refusal) return encoded(error.result);
@@ -317,6 +327,11 @@ export class KvService implements Service {
 
   get queryCost(): number {
     return this.#meter.cost;
+  }
+
+  /** @internal */
+  get queryChangedBy(): ChangedBy | undefined {
+    return this.#queryChangedBy;
   }
 
   get executionCost(): number {

@@ -94,7 +94,14 @@ export class StateParts {
     this.service = options.service(new ServiceSpace(this.state), level);
     this.service.followLevel?.(level);
     this.shared = this.service.joinParties?.(this.parties) ?? null;
-    this.commands = new CommandRunner({ service: this.service, state: this.state, charges: this.charges, level });
+    this.commands = new CommandRunner({
+      service: this.service,
+      state: this.state,
+      charges: this.charges,
+      level,
+      record: this.record,
+      grants: this.grants,
+    });
     this.space = new SpaceReports({ crypto, level, view: () => this.membership.view });
     const administered: Administered = {
       administration: this.administration,

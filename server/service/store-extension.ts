@@ -30,6 +30,9 @@ export interface RequestBounds {
   work(): number | null;
 }
 
+/** @internal What can change an answer, and change it back: only administrators' statements, or clients too. */
+export type ChangedBy = "statements" | "clients";
+
 /**
  * The members of a `Service` that serve the key-value store. Your own service needs them only if it wraps a
  * `KvService`.
@@ -48,6 +51,8 @@ export interface StoreExtension {
   joinParties?(parties: PartyClients): SharedStore;
   /** @internal */
   readonly requestBounds?: RequestBounds;
+  /** @internal Set if the last `query` gave an answer that has no revision, so that it needs a date. */
+  readonly queryChangedBy?: ChangedBy | undefined;
   /** Called at most once, before the first batch. */
   listen?(listener: ChangeListener): void;
   /**

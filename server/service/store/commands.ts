@@ -18,6 +18,7 @@ import type {
 } from "../../../protocol/store/store-commands.ts";
 import type { Access, ExecutionContext, Resource } from "../contract.ts";
 import { COMPACTION_MARK_ENTRY, NAME_SPACE } from "../state.ts";
+import type { ChangedBy } from "../store-extension.ts";
 import type { Guard } from "./guard.ts";
 import { type KeyCommand, type KeyCommands, unlessEarly } from "./key-commands.ts";
 import type { KvStore } from "./kv-store.ts";
@@ -49,6 +50,8 @@ interface Row<C> {
   readonly execute: (parts: Parts, command: C, context: ExecutionContext) => Outcome;
   /** Answers without ordering. If this is missing or returns null, the command must be ordered. */
   readonly query?: (parts: Parts, command: C) => Outcome | null;
+  /** Needed if the answer of `query` can change and then change back (protocol section 3, "Dated reads"). */
+  readonly changedBy?: (parts: Parts, command: C) => ChangedBy;
   /** Whether the command could need more of the resource. A full disk or heap then refuses it. */
   readonly grows: (parts: Parts, command: C, resource: Resource) => boolean;
 }
@@ -95,6 +98,7 @@ type Execution<C> = Omit<Row<C>, "access">;
 const ROW_KEYS = 8;
 
 const neverGrows = (): boolean => false;
+const byStatements = (): ChangedBy => "statements";
 
 /** A query with a small result, which runs the same way when ordered. */
 function smallQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<C> {
@@ -111,8 +115,9 @@ function largeQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<
 }
 
 /** A query about the policy, whose result has a row for each rule, quota, successor or party. */
-function policyQuery<C>(query: (parts: Parts) => Outcome): Execution<C> {
+function policyQuery<C>(changedBy: ChangedBy, query: (parts: Parts) => Outcome): Execution<C> {
   return {
+    changedBy: () => changedBy,
     query: (parts) => {
       parts.meter.alone().scan(ROW_KEYS * parts.parties.countRows());
       return query(parts);
@@ -238,7 +243,11 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     grows: neverGrows,
   },
 
-  history: { access: noKeys, ...smallQuery(({ store }) => ({ type: "history", ...store.state() })) },
+  history: {
+    access: noKeys,
+    changedBy: byStatements,
+    ...smallQuery(({ store }) => ({ type: "history", ...store.state() })),
+  },
   compact: { access: everyKey, execute: compact, grows: neverGrows },
   compactionMark: { access: noKeys, ...smallQuery(compactionMark) },
   markCompaction: { access: everyKey, execute: markCompaction, grows: neverGrows },
@@ -262,14 +271,14 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
       command.type === "watch" ? NO_COMMAND : unlessEarly(keys.stamped(command, meter.alone())),
     grows: neverGrows,
   },
-  name: { access: noKeys, ...smallQuery(nameOf) },
+  name: { access: noKeys, changedBy: nameChangedBy, ...smallQuery(nameOf) },
 
   whoami: { access: noKeys, ...PARTY_COMMAND },
   addClient: { access: noKeys, ...PARTY_COMMAND, grows: () => true },
   revokeClient: { access: noKeys, ...PARTY_COMMAND },
-  rules: { access: () => POLICY, ...policyQuery(({ parties }) => ({ type: "rules", ...parties.report() })) },
-  succession: { access: noKeys, ...policyQuery(({ parties }) => parties.succession()) },
-  inheritance: { access: noKeys, ...policyQuery(({ parties }) => parties.inheritance()) },
+  rules: { access: () => POLICY, ...policyQuery("clients", ({ parties }) => ({ type: "rules", ...parties.report() })) },
+  succession: { access: noKeys, ...policyQuery("statements", ({ parties }) => parties.succession()) },
+  inheritance: { access: noKeys, ...policyQuery("statements", ({ parties }) => parties.inheritance()) },
 
   level: { access: noKeys, ...smallQuery(({ level }) => ({ type: "level", level: level() })) },
   noop: { access: noKeys, ...largeQuery(noop) },
@@ -323,6 +332,12 @@ function raiseRevision({ store, guard }: Parts, { revision }: StoreCommandOf<"ra
 function nameOf({ store, guard }: Parts, { client }: StoreCommandOf<"name">): StoreResult {
   if (guard.isNameless(latin1(client))) return { type: "name", name: "" };
   return { type: "name", name: latin1(store.named.get(NAME_SPACE + latin1(client)) ?? EMPTY) };
+}
+
+/** A party can rename the clients that it has added. */
+function nameChangedBy({ guard }: Parts, command: StoreCommandOf<"name">): ChangedBy {
+  const client = latin1(command.client);
+  return guard.directory.accountOf(client) === client ? "statements" : "clients";
 }
 
 function noop(_parts: Parts, { replyBytes }: StoreCommandOf<"noop">): StoreResult {

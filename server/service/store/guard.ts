@@ -5,6 +5,8 @@
  * Invariants
  * 1. Changes are judged against the state before the command, and one forbidden change refuses the whole command.
  * 2. No quota refuses a deletion.
+ * 3. From level 12 on, a refusal names a key only if the caller may read it, or has named it in a put. The keys of a
+ *    deletion can come from the state: from a range, or from a lease.
  */
 
 import { bytesOf, type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
@@ -19,6 +21,7 @@ import {
   isPolicyKey,
   OFFER_PREFIX,
   quotaOfParty,
+  RESERVED_PREFIX,
   type StoredRule,
   weightOf,
 } from "../../../protocol/governance/rules.ts";
@@ -27,12 +30,14 @@ import {
   changeText,
   forbiddenText,
   HISTORY_REMOVAL_TEXT,
+  hiddenDeletionText,
   OBJECTIONS,
   overQuotaText,
   ownedByText,
   revocationText,
 } from "../../../protocol/store/refusal-messages.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
+import type { ExecutionContext } from "../contract.ts";
 import { type Caller, NO_PARTIES, type PartyDirectory } from "../rights/party-contract.ts";
 import type { StoreWrite } from "./contract.ts";
 import type { KvStore } from "./kv-store.ts";
@@ -43,6 +48,8 @@ import { boundedUse, Sums } from "./usage.ts";
 import type { Work } from "./work.ts";
 
 const LEASE_WEIGHT = weightOf({ keys: 0, keyBytes: 0, valueBytes: 0, leases: 1 });
+
+type CallerWithRights = Caller & Pick<ExecutionContext, "readPrefixes">;
 
 export interface GuardOptions {
   readonly store: Omit<KvStore, "commit">;
@@ -57,7 +64,7 @@ export class Guard implements LeaseAccess {
   /** By level. Only a joint write changes it. */
   readonly #policy = new LastEntry<number, Policy>();
   readonly #readPolicy = (level: number): Policy => Policy.of(this.#store, level);
-  #caller: Caller = { client: STORE_WRITER, timestampMs: 0 };
+  #caller: CallerWithRights = { client: STORE_WRITER, timestampMs: 0 };
 
   constructor(options: GuardOptions) {
     this.#store = options.store;
@@ -100,8 +107,14 @@ export class Guard implements LeaseAccess {
     this.#policy.clear();
   }
 
-  beginCommand(caller: Caller): void {
+  beginCommand(caller: CallerWithRights): void {
     this.#caller = caller;
+  }
+
+  /** Whether the caller must not learn this key's name. */
+  hides(key: string): boolean {
+    const { readPrefixes } = this.#caller;
+    return this.#options.level() >= SINCE.hiddenKeys && readPrefixes !== undefined && !coversKey(readPrefixes, key);
   }
 
   /** Checks the writes against rules and quotas. If they pass, the caller must commit them. @throws Refusal */
@@ -155,7 +168,7 @@ export class Guard implements LeaseAccess {
     for (const key of keys) {
       work.judge(key);
       const needed = key.startsWith(OFFER_PREFIX) ? key.slice(OFFER_PREFIX.length) : key;
-      if (!coversKey(writable, needed)) this.#refuse("NOT_PERMITTED", revocationText(key));
+      if (!coversKey(writable, needed)) this.#refuse("NOT_PERMITTED", revocationText(this.hides(key) ? null : key));
       if (!policy.reserves(key) && needed === key && policy.finder.of(key) === null) continue;
       work.lookUp(key);
       this.#checkRule({ key, value: null, lease: "" }, party);
@@ -204,7 +217,11 @@ export class Guard implements LeaseAccess {
     if (needsOwnLease && this.#ownerOf(this.#options.leaseOwnerOf(lease)) !== party)
       why ??= "its lease belongs to another party, which could then delete it; write it without that lease";
     if (why === null) return;
-    this.#refuse("NOT_PERMITTED", `${changeText(value ? "write" : "delete", key, rule)}: ${why}`);
+    const what =
+      !value && this.hides(key)
+        ? hiddenDeletionText(rule?.prefix ?? RESERVED_PREFIX, rule)
+        : changeText(value ? "write" : "delete", key, rule);
+    this.#refuse("NOT_PERMITTED", `${what}: ${why}`);
   }
 
   #objectionOf({ kind }: StoredRule, { key, value, lease }: StoreWrite, party: string | null): string | null {

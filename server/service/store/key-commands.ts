@@ -48,6 +48,8 @@ export interface KeyCommandsOptions {
   readonly history: StoreHistory;
   readonly leases: LeaseRights;
   readonly level: () => number;
+  /** For the sender of the ordered command that is being executed. */
+  readonly hides: WriteOptions["hides"];
 }
 
 export class KeyCommands {
@@ -55,8 +57,10 @@ export class KeyCommands {
   readonly #history: StoreHistory;
   readonly #leases: LeaseRights;
   readonly #level: () => number;
+  readonly #hides: WriteOptions["hides"];
 
-  constructor({ store, history, leases, level }: KeyCommandsOptions) {
+  constructor({ store, history, leases, level, hides }: KeyCommandsOptions) {
+    this.#hides = hides;
     this.#store = store;
     this.#history = history;
     this.#leases = leases;
@@ -70,7 +74,7 @@ export class KeyCommands {
       if (context.replyFull && !hasSmallResult(valid)) return REPLY_FULL;
       const view = new Overlay(this.#store, this.#history);
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
-      const result = this.#execute(valid, view, { work, level, leaseRefusal });
+      const result = this.#execute(valid, view, { work, level, leaseRefusal, hides: this.#hides });
       if ("encode" in result && level >= SINCE.largeValues && !fits(result, context)) return REPLY_FULL;
       view.commit();
       return encoded(result);
@@ -84,7 +88,7 @@ export class KeyCommands {
       const valid = validate(command, level, work);
       if (mayWrite(valid)) return null;
       const view = new Overlay(this.#store, this.#history);
-      return encoded(this.#execute(valid, view, { work, level, leaseRefusal: () => null }));
+      return encoded(this.#execute(valid, view, { work, level, leaseRefusal: () => null, hides: this.#hides }));
     });
     return ArrayBuffer.isView(result) ? result : unlessEarly(result);
   }

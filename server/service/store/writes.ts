@@ -24,6 +24,8 @@ export interface WriteOptions {
   readonly level: number;
   /** Null if the client may put a key under this lease. */
   readonly leaseRefusal: (lease: string) => StoreResultOf<"refused"> | null;
+  /** Whether the client must not learn this key's name. */
+  readonly hides: (key: string) => boolean;
 }
 
 const DELETED_MAX = { keys: RANGE_DELETED_KEYS_MAX, bytes: RANGE_DELETED_BYTES_MAX };
@@ -71,7 +73,10 @@ export class Writes {
     return { type: "deleted", revision: this.#view.revision };
   }
 
-  /** Deletes at most as many keys as one revision may contain. `next` is the first key that is left. */
+  /**
+   * Deletes at most as many keys as one revision may contain. `next` is the first key that is left, or `from` if the
+   * client may not read that key.
+   */
   deleteRange({ from, to }: StoreCommandOf<"deleteRange">): StoreResultOf<"deletedRange"> {
     const keys: string[] = [];
     let next: string | null = null;
@@ -82,7 +87,7 @@ export class Writes {
       }
       this.#options.work.scan();
       if (this.#deletedKeys === this.#deletedMax.keys || this.#deletedBytes + key.length > this.#deletedMax.bytes) {
-        next = key;
+        next = this.#options.hides(key) ? latin1(from) : key;
         break;
       }
       this.#options.work.remove(key);

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { QuorateError } from "../../../../client/base/errors.ts";
 import type { ConnectionOptions } from "../../../../client/open.ts";
-import { LOCAL_READ } from "../../../../protocol/ordering/request.ts";
+import { DATED_READ, LOCAL_READ } from "../../../../protocol/ordering/request.ts";
 import { encodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
 import { behaviours, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf, opened } from "../fixture.ts";
@@ -52,7 +52,7 @@ describe("a local (single-replica) read", () => {
     await awaitResult(clock, kv.get("a", local));
     expect(marks()).toEqual([LOCAL_READ]);
     await awaitResult(clock, kv.get("a"));
-    expect(new Set(marks())).toEqual(new Set([0]));
+    expect(new Set(marks())).toEqual(new Set([DATED_READ]));
   });
 
   test("tries the next replica if a lagging one answers FUTURE_REVISION", async () => {

@@ -10,7 +10,6 @@ import {
   id,
   LONER,
   offer,
-  only,
   outcome,
   quota,
   revoking,
@@ -47,7 +46,7 @@ describe("revoking a lease", () => {
     const cluster = Shared.with(rule("names/", "owned"));
     const lease = cluster.lease("bob");
     cluster.run("bob", set("free/1", "b", { lease }));
-    cluster.grant("bob", only("bob/"));
+    cluster.grant("bob", { write: ["bob/"] });
     expect(cluster.run("bob", { type: "revokeLease", id: lease }).message).toContain('no right to write "free/1"');
   });
 });

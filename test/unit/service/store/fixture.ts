@@ -50,7 +50,13 @@ export class Bench {
   constructor(store = new ModelStore(), level: number = LEVEL_2) {
     this.store = store;
     this.#meter = new WorkMeter(() => level);
-    this.commands = new KeyCommands({ store, history: store, leases: this.leases, level: () => level });
+    this.commands = new KeyCommands({
+      hides: () => false,
+      store,
+      history: store,
+      leases: this.leases,
+      level: () => level,
+    });
   }
 
   /** Executes one command in a batch of its own, or in the same one as the command before. */
