@@ -4,6 +4,7 @@
  * identical bytes whatever clients do.
  */
 
+import { concat } from "../base/bytes.ts";
 import {
   bool,
   bytes,
@@ -18,6 +19,7 @@ import {
   u53,
   union,
 } from "../base/codec.ts";
+import { Reader, Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, REPLICAS_MAX, RULES_MAX } from "../base/limits.ts";
 import { listedSchema } from "../ordering/grants.ts";
 import { key as storeKey, value } from "../store/commands.ts";
@@ -43,6 +45,20 @@ export interface Read<Q, P> {
 
 export function read<Q, P>(name: string, question: Schema<Q>, page: Schema<P>): Read<Q, P> {
   return { path: `/governance/${name}`, question, answer: record({ view: u32, page }) };
+}
+
+/** The query string that asks for the last executed instance before the answer. Earlier releases ignore it. */
+export const DATED = "dated";
+
+export function withInstance(instance: number, answer: Uint8Array): Uint8Array {
+  return concat([new Writer(8).u53(instance).finish(), answer]);
+}
+
+/** An instance begins with a zero byte, and an answer never does. @throws Malformed */
+export function splitInstance(body: Uint8Array): { readonly instance: number | null; readonly answer: Uint8Array } {
+  if (body[0] !== 0) return { instance: null, answer: body };
+  const reader = new Reader(body);
+  return { instance: reader.u53(), answer: reader.raw(reader.left) };
 }
 
 const key = bytes({ min: NAMED_KEY_BYTES, max: NAMED_KEY_BYTES });

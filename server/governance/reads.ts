@@ -12,6 +12,7 @@ import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { type Naming, partyOf } from "../../protocol/governance/names.ts";
 import {
   CLIENTS_READ,
+  DATED,
   encoded,
   MANAGED_CLIENTS_READ,
   MANAGED_NAMES_READ,
@@ -28,6 +29,7 @@ import {
   STANDING_READ,
   VIEW_NAMES_READ,
   WHOLE_RECORD_READ,
+  withInstance,
 } from "../../protocol/governance/reads.ts";
 import { decodeRecordEntry, encodeRecordEntry } from "../../protocol/governance/record.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
@@ -45,7 +47,11 @@ export interface ReadsOptions {
 }
 
 /** `keys` belong to the client, administrator or member that signed the request. */
-type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => SealedAnswer;
+type Handler = (request: {
+  readonly body: Uint8Array;
+  readonly keys: PublicKeys;
+  readonly query?: URLSearchParams;
+}) => SealedAnswer;
 
 const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica is not serving reads at the moment\n") };
 export const FORBIDDEN: SealedAnswer = {
@@ -112,14 +118,15 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
     mayRead: typeof overseer,
     pageOf: (executor: Executor, question: Q, keys: PublicKeys) => P,
   ) {
-    const handler: Handler = ({ body, keys }) => {
+    const handler: Handler = ({ body, keys, query }) => {
       const executor = readable();
       if (executor === null) return NOT_READY;
       if (!mayRead(executor, keys)) return FORBIDDEN;
       const asked = decoded(() => ({ question: decode(read.question, body) }));
       if (isRejection(asked)) return MALFORMED;
       const page = pageOf(executor, asked.question, keys);
-      return { status: 200, body: encoded(read.answer, { view: executor.view.id, page }) };
+      const answer = encoded(read.answer, { view: executor.view.id, page });
+      return { status: 200, body: query?.has(DATED) ? withInstance(executor.applied.instance, answer) : answer };
     };
     return [read.path, handler] as const;
   }

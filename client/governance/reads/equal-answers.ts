@@ -7,12 +7,15 @@
  * 2. With `settle`, which is for data that one party can change at any rate, the page may instead be made from Q
  *    different ones.
  * 3. Only a member's latest answer counts. Members are asked again only after Q of them answered without agreeing.
+ * 4. A page counts only if its member has reached the *horizon*: the lowest instance that Q members had not passed when
+ *    they first answered. One of them is correct, and had executed what any earlier call has seen. So equal pages
+ *    cannot come from before and after a change that was reverted.
  */
 
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { decode } from "../../../protocol/base/codec.ts";
 import { assert, decoded, isRejection, QuorateError } from "../../../protocol/base/errors.ts";
-import { ANSWER_BYTES_MAX, encoded, type Read } from "../../../protocol/governance/reads.ts";
+import { ANSWER_BYTES_MAX, DATED, encoded, type Read, splitInstance } from "../../../protocol/governance/reads.ts";
 import { reachedAt } from "../../../protocol/membership/address-list.ts";
 import type { Member, ReplicaId, View } from "../../../protocol/ordering/view.ts";
 import type { MemberAnswer, MemberRequests } from "../../admin/member-requests.ts";
@@ -43,8 +46,16 @@ export interface PollOptions<P> extends WaitOptions {
   readonly onUnsupported?: (() => void) | undefined;
 }
 
+interface PageVote<P> {
+  readonly type: "page";
+  readonly bytes: string;
+  readonly page: P;
+  /** The member's last executed instance. Null from an older release, whose page always counts. */
+  readonly instance: number | null;
+}
+
 type Vote<P> =
-  | { readonly type: "page"; readonly bytes: string; readonly page: P }
+  | PageVote<P>
   | { readonly type: "forbidden" | "unsupported" | "newer" | "none"; readonly problem: string };
 
 /** @throws QuorateError NOT_PERMITTED, REFUSED (`OLDER_RELEASE`), QUORUM_UNAVAILABLE, ABORTED */
@@ -59,8 +70,12 @@ class Poll<Q, P> {
   readonly #wait: PollOptions<P>;
   readonly #caller: { resolve(page: P): void; reject(error: unknown): void };
   readonly #votes = new Map<ReplicaId, Vote<P>>();
+  /** The instance in each member's first page. */
+  readonly #firstInstances = new Map<ReplicaId, number>();
   readonly #asked = new Set<ReplicaId>();
   readonly #undo: (() => void)[] = [];
+  /** Guarantee 4. It is 0 until Q members have given a page. */
+  #horizon = 0;
   #view: View;
   #tick: Scheduled | null = null;
   /** Since when Q members have given pages. */
@@ -100,6 +115,8 @@ class Poll<Q, P> {
       if (changed) {
         this.#view = newest;
         this.#votes.clear();
+        this.#firstInstances.clear();
+        this.#horizon = 0;
         this.#asked.clear();
       }
       if (this.#settled()) return;
@@ -111,7 +128,7 @@ class Poll<Q, P> {
 
   #settled(): boolean {
     const { settle } = this.#wait;
-    const pages = [...this.#votes.values()].flatMap((vote) => (vote.type === "page" ? [vote.page] : []));
+    const pages = this.#recent().map(({ page }) => page);
     if (!settle || pages.length < this.#view.quorum) return false;
     const nowMs = this.#asking.clock.monotonicMs();
     this.#answeredMs ??= nowMs;
@@ -139,7 +156,7 @@ class Poll<Q, P> {
   async #ask(member: Member, view: View): Promise<void> {
     const { members, session } = this.#asking;
     const request = {
-      path: this.#read.path,
+      path: `${this.#read.path}?${DATED}`,
       body: this.#body,
       timeoutMs: this.#wait.timeoutMs,
       bytesMax: this.#wait.bytesMax ?? ANSWER_BYTES_MAX,
@@ -151,9 +168,36 @@ class Poll<Q, P> {
     this.#asked.delete(member.id);
     this.#votes.set(member.id, vote);
     if (vote.type === "unsupported") this.#wait.onUnsupported?.();
-    if (vote.type === "page" && this.#equalTo(vote) >= view.quorum) this.#accept(vote.page);
+    const isFirst = vote.type === "page" && !this.#firstInstances.has(member.id);
+    if (isFirst) {
+      this.#firstInstances.set(member.id, vote.instance ?? 0);
+      this.#horizon = [...this.#firstInstances.values()].sort((a, b) => a - b)[view.quorum - 1] ?? 0;
+    }
+    // A first page can lower the horizon, and so complete a quorum that it is not part of.
+    const recent = this.#recent();
+    const agreed = recent.find((each) => countEqual(recent, each) >= view.quorum);
+    if (agreed) this.#accept(agreed.page);
     else if (this.#count("forbidden") >= view.quorum) this.#fail(forbidden());
     else if (this.#count("unsupported") >= view.blocking) this.#fail(unsupported());
+    else if (isFirst && this.#firstInstances.size === view.quorum) this.#askLagging();
+  }
+
+  /** Under load, first answers rarely have one instance. The members have usually caught up by now, so do not pause. */
+  #askLagging(): void {
+    for (const member of this.#view.members)
+      if (this.#lags(this.#votes.get(member.id)) && !this.#asked.has(member.id)) void this.#ask(member, this.#view);
+  }
+
+  #lags(vote: Vote<P> | undefined): boolean {
+    return vote?.type === "page" && vote.instance !== null && vote.instance < this.#horizon;
+  }
+
+  #pages(): PageVote<P>[] {
+    return [...this.#votes.values()].filter((vote) => vote.type === "page");
+  }
+
+  #recent(): PageVote<P>[] {
+    return this.#pages().filter((vote) => !this.#lags(vote));
   }
 
   #voteOf(answer: MemberAnswer): Vote<P> {
@@ -164,30 +208,37 @@ class Poll<Q, P> {
     if (answer.status === 403) return { type: "forbidden", problem: "refuses this key" };
     if (answer.status === 404) return { type: "unsupported", problem: "runs an older release" };
     if (answer.status === 503) return { type: "none", problem: "is not ready" };
-    const body = answer.status === 200 ? decoded(() => decode(this.#read.answer, answer.body)) : null;
+    const body = answer.status === 200 ? decoded(() => this.#decode(answer.body)) : null;
     if (body === null || isRejection(body)) return { type: "none", problem: "sent an unexpected response" };
-    if (body.view === this.#view.id) return { type: "page", bytes: latin1(answer.body), page: body.page };
+    if (body.view === this.#view.id)
+      return { type: "page", bytes: body.bytes, page: body.page, instance: body.instance };
     return { type: body.view > this.#view.id ? "newer" : "none", problem: `is in view ${body.view}` };
+  }
+
+  /** @throws Malformed */
+  #decode(body: Uint8Array) {
+    const { instance, answer } = splitInstance(body);
+    return { instance, bytes: latin1(answer), ...decode(this.#read.answer, answer) };
   }
 
   #count(type: Vote<P>["type"]): number {
     return [...this.#votes.values()].filter((vote) => vote.type === type).length;
   }
 
-  #equalTo({ bytes }: { readonly bytes: string }): number {
-    return [...this.#votes.values()].filter((vote) => vote.type === "page" && vote.bytes === bytes).length;
-  }
-
   #timedOut(): QuorateError {
     const { members, quorum: need, blocking } = this.#view;
     if (this.#count("forbidden") >= blocking) return forbidden();
-    const equal = (vote: Vote<P> | undefined): number => (vote?.type === "page" ? this.#equalTo(vote) : 0);
-    const have = Math.max(0, ...[...this.#votes.values()].map(equal));
+    const pages = this.#pages();
+    // A liar can make all others look behind, so lag is named only if it is all that prevents a quorum.
+    const onlyLags = pages.some((vote) => countEqual(pages, vote) >= need);
+    const counted = onlyLags ? this.#recent() : pages;
+    const have = Math.max(0, ...counted.map((vote) => countEqual(counted, vote)));
     if (have + this.#count("unsupported") >= need) return unsupported();
     const problems = members.flatMap(({ id }) => {
       const vote = this.#votes.get(id);
       if (vote?.type !== "page") return [`; replica ${id}: ${vote?.problem ?? "no answer in time"}`];
-      return equal(vote) < have ? [`; replica ${id}: different answer`] : [];
+      if (onlyLags && this.#lags(vote)) return [`; replica ${id}: is behind`];
+      return countEqual(counted, vote) < have ? [`; replica ${id}: different answer`] : [];
     });
     const message = `${have} replicas gave matching responses, and ${need} are needed${problems.join("")}; see kv status`;
     return new QuorateError("QUORUM_UNAVAILABLE", message, { have, need });
@@ -210,6 +261,10 @@ class Poll<Q, P> {
     this.#tick?.cancel();
     for (const undo of this.#undo) undo();
   }
+}
+
+function countEqual<P>(pages: readonly PageVote<P>[], { bytes }: PageVote<P>): number {
+  return pages.filter((page) => page.bytes === bytes).length;
 }
 
 function forbidden(): QuorateError {

@@ -402,8 +402,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: a read of names needs Q equal answers",
     foundBy: "test/unit/client/governance/reads.test.ts",
     file: "client/governance/reads/equal-answers.ts",
-    find: "this.#equalTo(vote) >= view.quorum",
-    replace: "this.#equalTo(vote) >= 1",
+    find: "countEqual(recent, each) >= view.quorum",
+    replace: "countEqual(recent, each) >= 1",
   },
   {
     name: "names-read-from-a-weak-quorum",
@@ -411,8 +411,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: a liar and a replica that lags are no quorum",
     foundBy: "test/unit/client/governance/reads.test.ts",
     file: "client/governance/reads/equal-answers.ts",
-    find: "this.#equalTo(vote) >= view.quorum",
-    replace: "this.#equalTo(vote) >= view.weakQuorum",
+    find: "countEqual(recent, each) >= view.quorum",
+    replace: "countEqual(recent, each) >= view.weakQuorum",
   },
   {
     name: "answers-of-another-view-count",

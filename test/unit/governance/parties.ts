@@ -277,7 +277,8 @@ export class Parties {
       ballots: this.store(member.id),
       oversees: ({ signKey }) => this.view.administrators.map(hex).includes(hex(signKey)),
     });
-    return { problem: null, ...(await routes({ path, body, keys, query: new URLSearchParams() })) };
+    const [route = "", query] = path.split("?");
+    return { problem: null, ...(await routes({ path: route, body, keys, query: new URLSearchParams(query) })) };
   }
 
   #ready(member: Member): MemberAnswer {

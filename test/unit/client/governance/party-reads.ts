@@ -15,6 +15,12 @@ export type Answering = (
   answer: () => MemberAnswer,
 ) => MemberAnswer | Promise<MemberAnswer>;
 
+/** What the admin port passes to a handler. */
+export function partsOf({ path: url, body = EMPTY }: MemberRequest) {
+  const [path = "", query] = url.split("?");
+  return { path, query: new URLSearchParams(query), body };
+}
+
 /** One executor answers for every member, so a test changes it between two answers to make them differ. */
 export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) => answer(), shown?: View) {
   const { administrators, cluster: id } = cluster.executor.view;
@@ -22,13 +28,15 @@ export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) 
   const view = shown ?? (cluster.executor.view.n > 1 ? cluster.executor.view : viewOf(crypto, genesis));
   const chain = ViewChain.of(view);
   const handlers = new Map(readHandlers({ crypto, readable: () => cluster.executor, nowMs: () => cluster.nowMs }));
-  const ask = async (member: Member, { path, body = EMPTY }: MemberRequest) =>
-    answering(member.id, path, () => ({
+  const ask = async (member: Member, request: MemberRequest) => {
+    const { path, ...parts } = partsOf(request);
+    return answering(member.id, path, () => ({
       problem: null,
       status: 404,
       body: EMPTY,
-      ...handlers.get(path)?.({ body, keys: keyOf("alice") }),
+      ...handlers.get(path)?.({ ...parts, keys: keyOf("alice") }),
     }));
+  };
   const session = {
     known: { chain, list: null },
     get clusterMs() {

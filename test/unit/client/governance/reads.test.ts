@@ -19,6 +19,7 @@ import { addressOf, crypto, Reconfigured } from "../../protocol/view-fixture.ts"
 import { ALICE, BOB, GENESIS } from "../../service/fixtures.ts";
 import { Governed, granting, idOf, limiting, naming, revoking, step, upgrading } from "../../service/record-fixture.ts";
 import { NOW } from "../../service/upgrade-fixture.ts";
+import { partsOf } from "./party-reads.ts";
 
 const APP = newIdentity(crypto);
 const MOVE: Change = { type: "setAddress", id: 3, address: addressOf(9) };
@@ -74,14 +75,15 @@ class Cluster {
     return new GovernanceReads({ crypto, clock: systemClock(), timeoutMs: 20_000, members, session });
   }
 
-  async #answer(id: number, { path, body = EMPTY, bytesMax }: MemberRequest, keys: Identity): Promise<MemberAnswer> {
+  async #answer(id: number, request: MemberRequest, keys: Identity): Promise<MemberAnswer> {
+    const { path, ...parts } = partsOf(request);
     this.requests++;
     const behaviour = this.behaviours.get(id);
     if (behaviour === "silent") return new Promise(() => undefined);
     if (typeof behaviour === "object") return behaviour;
     const readable = () => (behaviour === "not-ready" ? null : (this.replicas[id] as Governed).executor);
-    const answer = new Map(readHandlers({ crypto, readable, nowMs: () => NOW })).get(path)?.({ body, keys });
-    if (!answer || answer.body.length > bytesMax) throw new Error(`no usable answer for ${path}`);
+    const answer = new Map(readHandlers({ crypto, readable, nowMs: () => NOW })).get(path)?.({ ...parts, keys });
+    if (!answer || answer.body.length > request.bytesMax) throw new Error(`no usable answer for ${path}`);
     if (typeof behaviour === "function") behaviour();
     return { problem: null, ...answer };
   }
