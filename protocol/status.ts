@@ -235,6 +235,9 @@ export interface Alarm {
   readonly sinceMs: number;
 }
 
+/** A reminder that reports no failure: the cluster's level is below the newest that the replica supports. */
+export const LEVEL_ALARM = "LEVEL_LOW";
+
 export const SPLIT_ALARM = "STATE_SPLIT";
 export const SPLIT_ADVICE =
   'No replica can tell which state is right. Do not run kv recover; see "Recover from a split" in docs/operating/recovery.md';

@@ -5,6 +5,7 @@
 
 import { newestFile } from "../../client/files/known-cluster.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { LEVEL_ALARM } from "../../protocol/status.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
 import { alarmLines } from "./status-text.ts";
 
@@ -29,7 +30,8 @@ export async function alarmsBehind(error: unknown, globals: Globals): Promise<re
     const asker = await askerFor(globals, cluster);
     const replicas = await askReplicas(await newestFile(cluster), ANSWER_MS_MAX, asker);
     const edited = await editedLines(cluster, replicas, { timeoutMs: ANSWER_MS_MAX, asker });
-    return ASKED_AFTER.has(error.code) ? [...edited, ...alarmLines({ replicas }, Date.now())] : edited;
+    if (!ASKED_AFTER.has(error.code)) return edited;
+    return [...edited, ...alarmLines({ replicas }, Date.now(), (code) => code !== LEVEL_ALARM)];
   } catch {
     // Do not mask the original error.
     return [];

@@ -401,13 +401,19 @@ export function recoveryText(recovery: RecoveryStatus): string {
   return parts.join(" · ");
 }
 
-export function alarmLines(cluster: Pick<ClusterStatus, "replicas" | "needsProposals">, nowMs: number): string[] {
+export function alarmLines(
+  cluster: Pick<ClusterStatus, "replicas" | "needsProposals">,
+  nowMs: number,
+  isWanted = (_code: string): boolean => true,
+): string[] {
   return cluster.replicas.flatMap(({ replica, status }) =>
-    (status?.alarms ?? []).map(({ code, detail, sinceMs }) => {
-      const since = formatDurationMs(Math.max(0, nowMs - sinceMs));
-      const text = printableText(cluster.needsProposals ? withProposals(detail) : detail);
-      return `replica ${replica}: ALARM ${printableText(code)}: ${text} (for ${since})`;
-    }),
+    (status?.alarms ?? [])
+      .filter(({ code }) => isWanted(code))
+      .map(({ code, detail, sinceMs }) => {
+        const since = formatDurationMs(Math.max(0, nowMs - sinceMs));
+        const text = printableText(cluster.needsProposals ? withProposals(detail) : detail);
+        return `replica ${replica}: ALARM ${printableText(code)}: ${text} (for ${since})`;
+      }),
   );
 }
 

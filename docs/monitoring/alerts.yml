@@ -201,6 +201,15 @@ groups:
           summary: "{{ $labels.instance }} reports {{ $value }} alarms"
           todo: List the alarms with kv status or kv ui.
 
+      # A rolling upgrade has a day.
+      - alert: QuorateLevelLow
+        expr: max by (job) (quorate_level_low) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} is below the newest level, and lacks its repairs"
+          todo: Once all members run the new release, run kv view upgrade.
+
       # The median, so that one faulty replica neither raises nor hides these three.
       - alert: QuorateQuotaNearlyFull
         expr: quantile by (job, party) (0.5, quorate_party_used_bytes / (quorate_party_quota_bytes > 0)) > 0.9

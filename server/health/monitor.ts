@@ -13,6 +13,7 @@ import { DiskReserve } from "./disk-reserve.ts";
 import type { EvidenceFiles } from "./evidence-files.ts";
 import type { FoundingWatch } from "./founding-watch.ts";
 import type { HostView } from "./host-view.ts";
+import { LevelAlarm } from "./level-alarm.ts";
 import { quotaAlarm } from "./quota-alarm.ts";
 import { CatchingUpReport } from "./recovery-report.ts";
 import { stateOf } from "./replica-state.ts";
@@ -49,6 +50,7 @@ export class Monitor {
   readonly #reserve: DiskReserve;
   readonly #clocks: ClockAlarms;
   readonly #voting: VotingWatch;
+  readonly #level: LevelAlarm;
   readonly #catchingUp: CatchingUpReport;
   readonly #heapBytes: number;
   readonly #logger: DriverLogger;
@@ -74,11 +76,13 @@ export class Monitor {
     this.#reserve = new DiskReserve(config.dataDir, config.diskReserveBytes);
     this.#clocks = new ClockAlarms(logger);
     this.#voting = new VotingWatch(logger);
+    this.#level = new LevelAlarm(logger);
     this.#catchingUp = new CatchingUpReport(logger);
   }
 
   get alarms(): readonly Alarm[] {
-    const alarms = [...this.#clocks.list, this.#voting.alarm, this.#contact.alarm, this.#quotas];
+    const level = this.#level.alarmIn(this.#host.stage);
+    const alarms = [...this.#clocks.list, this.#voting.alarm, this.#contact.alarm, this.#quotas, level];
     return alarms.filter((alarm) => alarm !== null);
   }
 
@@ -119,6 +123,7 @@ export class Monitor {
     const wallMs = Date.now();
     this.#voting.check({ state: stateOf(stage), nowMs: performance.now(), wallMs });
     this.#clocks.check(replica?.core.time ?? null, wallMs);
+    this.#level.check(stage, wallMs);
     const sizes = { diskBytes: this.#reserve.sizeBytes, heapBytes: this.#heapBytes };
     const sinceMs = this.#quotas?.sinceMs ?? wallMs;
     if (stage.type === "replica") this.#quotas = quotaAlarm(stage.executor, { sinceMs, ...sizes });

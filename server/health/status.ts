@@ -12,6 +12,7 @@ import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import {
   type Alarm,
   type HistoryStatus,
+  LEVEL_ALARM,
   type PeerStatus,
   READY_LAG_MAX,
   type ReportedStatus,
@@ -187,7 +188,9 @@ export class Health implements AdminRoutes {
     metrics.transfer = host.recovery;
     metrics.plainClients = this.#parts.plainClients.status.count;
     const alarms = this.#alarms;
-    metrics.alarms = alarms.length;
+    // A low level lasts through every rolling upgrade. An alert on this count would fire for it, and hide real alarms.
+    metrics.alarms = alarms.filter(({ code }) => code !== LEVEL_ALARM).length;
+    metrics.levelLow = alarms.some(({ code }) => code === LEVEL_ALARM);
     metrics.stateSplit = alarms.some(({ code }) => code === SPLIT_ALARM);
     metrics.accused = this.#parts.evidence.accused;
     metrics.observations = this.#parts.observations.list(this.#view);

@@ -18,6 +18,7 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   DISK_STALLED: "check the device, its mount and the kernel log. The replica resumes when the disk responds",
   DUPLICATE_REPLICA:
     "stop the duplicate permanently. If there is none, check the network between the two replicas; the reporting replica may also be faulty",
+  LEVEL_LOW: "once all members run this release, run `kv view upgrade`: see docs/operating/upgrading.md",
   LOG_FILE_LOST:
     "exclude the data directory from log rotation and cleanup jobs. If the disk is full, free up space before you restart",
   MEMORY_LOW: "see docs/operating/sizing.md",

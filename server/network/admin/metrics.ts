@@ -87,6 +87,7 @@ export class Metrics {
   rootMismatches = 0;
   stateConfirmedSeconds = 0;
   stateSplit = false;
+  levelLow = false;
   alarms = 0;
   /** The members against which this replica has evidence. */
   accused: readonly number[] = [];
@@ -274,7 +275,8 @@ export class Metrics {
       ["quorate_history_bytes_max", "Retention limit: total size of changes", () => this.history?.most.bytes ?? 0],
       ["quorate_expiring_clients", "Clients whose rights expire within 7 days", () => this.expiringClients],
       ["quorate_pending_proposals", "Proposals that can still be executed", () => this.pendingProposals],
-      ["quorate_alarms", "Alarms in /status", () => this.alarms],
+      ["quorate_alarms", "Alarms in /status, except LEVEL_LOW", () => this.alarms],
+      ["quorate_level_low", "1 while the alarm LEVEL_LOW is raised", () => Number(this.levelLow)],
       ["quorate_transfer_active", "1 while state is being fetched from other replicas", () => (this.transfer ? 1 : 0)],
       ["quorate_transfer_bytes", "Bytes of the checkpoint fetched so far", () => this.transfer?.bytes ?? 0],
       ["quorate_transfer_bytes_wanted", "Bytes of the checkpoint", () => this.transfer?.bytesTotal ?? 0],

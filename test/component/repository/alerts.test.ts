@@ -131,6 +131,7 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
   ],
   "states differ": [onReplica0({ root_mismatches_total: changesTo(0, 1) }), "StatesDiffer"],
   "the states are split": [onReplica0({ state_split: changesTo(0, 1) }), "StateSplit"],
+  "the level is low during an upgrade": [() => ({ level_low: always(1) }), ""],
   "leaders change often": [() => ({ regency_changes_total: "0+1x35" }), "LeaderChangesOften"],
   "administrators move the leader often": [
     () => ({ regency_changes_total: "0+1x35", leader_moves_total: "0+1x35" }),

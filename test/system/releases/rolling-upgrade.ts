@@ -72,6 +72,18 @@ async function hasLevel(cluster: TestCluster, id: number): Promise<void> {
   await eventually(reached, { what: `level ${LEVEL_NEWEST} at replica ${id}` });
 }
 
+/** The alarm for a low level is a reminder: no probe fails, and the count that alerts watch omits it. */
+async function remindsOfLevel(cluster: TestCluster, id: number): Promise<void> {
+  await eventually(async () => {
+    const { alarms } = await cluster.status(id);
+    expect(alarms).toContainEqual(expect.objectContaining({ code: "LEVEL_LOW" }));
+    expect(await cluster.metric(id, "quorate_alarms")).toBe(alarms.length - 1);
+    expect(await cluster.metric(id, "quorate_level_low")).toBe(1);
+    expect(await cluster.metric(id, "quorate_ready")).toBe(1);
+  });
+  expect(await succeeds(cluster, ["status"])).toMatch(/ALARM LEVEL_LOW: .* kv view upgrade/);
+}
+
 /**
  * A busy leader of the level-5 release makes members passive, unless the machine is so slow that it never looks busy.
  * It shows in that such a member fetches the log ten times a second.
@@ -172,8 +184,10 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       await everydayCommands(cluster, released.kv, "released-on-today");
       await backup(cluster, "released-on-today", { saves: released.kv });
 
+      if (levelRises) await remindsOfLevel(cluster, order[0] as number);
       if (levelRises) expect(await succeeds(cluster, ["view", "upgrade", "--yes"])).toBe(`level ${LEVEL_NEWEST}\n`);
       for (const id of cluster.ids) await hasLevel(cluster, id);
+      for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_level_low")).toBe(0);
       expect(await kv.level()).toBe(LEVEL_NEWEST);
       await load.progress(20);
       await everydayCommands(cluster, released.kv, "released-at-the-new-level");

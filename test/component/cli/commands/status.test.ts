@@ -7,11 +7,13 @@ import { writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { alarmsBehind } from "../../../../cli/cluster/alarms-behind.ts";
 import { statusJson, statusTable } from "../../../../cli/cluster/status-text.ts";
 import { addressesOf, firstTaken } from "../../../../cli/local/ports.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
 import { adminUrl } from "../../../../client/admin/admin-port.ts";
 import { askReplicas } from "../../../../client/admin/replica-status.ts";
+import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { type ClusterFile, clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { freeBasePort } from "../../../support/ports.ts";
 import { folderPerTest, kv } from "../../../unit/cli/streams.ts";
@@ -143,6 +145,17 @@ describe("kv status", () => {
   ])("advises a cluster at level 7 whose members support %j", async (newest, advice) => {
     answer = (replica) => good(replica, { level: 7, levelNewest: newest[replica] });
     expect((await status()).out.split("all members support ")[1] ?? null).toBe(advice);
+  });
+
+  test("shows the alarm for a low level and succeeds, and no failed command names it as a cause", async () => {
+    const alarms = ["LEVEL_LOW", "DISK_LOW"].map((code) => ({ code, detail: "detail", sinceMs: 0 }));
+    answer = (replica) => good(replica, { alarms });
+    expect(await status()).toMatchObject({ code: 0, out: expect.stringContaining("ALARM LEVEL_LOW") });
+    const causes = await alarmsBehind(new QuorateError("TIMEOUT", ""), {
+      cluster: folder.in("c/cluster.json"),
+      output: "simple",
+    });
+    expect(new Set(causes.map((line) => /ALARM (\w+)/.exec(line)?.[1]))).toEqual(new Set(["DISK_LOW"]));
   });
 
   test("does not advise an upgrade while no quorum votes", async () => {
