@@ -58,13 +58,13 @@ it("a member below the fetched state is asked for a root at its own instance", (
   expect(run.sent("FETCH_OFFER").findLast(({ to }) => to === 0)?.message.rootsFrom).toBe(AT);
 });
 
-it("an attempt lasts until a signer's slow batch has arrived, although other donors and the log are on offer", () => {
+it("an attempt lasts until a signer's slow batch has arrived, although another checkpoint seems confirmed", () => {
   const newer = { ...NEWER, lie: lying("HISTORY", () => null) };
-  const { run, peers } = stalled([OLDER, newer, liar(() => ({ logFirst: 1 }))], { optional: true });
+  const { run, peers } = stalled([OLDER, newer, liar(() => ({ roots: [falseRoot(2, LAST)] }))]);
   run.until(45, trickle(1));
   Object.assign(peers[1]?.options ?? {}, { lie: undefined });
   expect(run.until(3).right).toBe(true);
-  expect([run.dropped, run.of("needless")]).toEqual([[], []]);
+  expect(run.donors).toEqual([1, 0]);
 });
 
 it("a signer that trickles its batch for ever does not keep the attempt from ending", () => {
