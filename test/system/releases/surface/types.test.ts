@@ -52,7 +52,8 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   ].map((member) => `json(options).${member} is required`),
   [RELEASE.v0_7_0]: [],
   [RELEASE.v0_8_0]: [],
-  [RELEASE.v0_8_0_level11]: [],
+  // This interface is internal, and only the store implements it.
+  [RELEASE.v0_8_0_level11]: ["RequestBounds.work is required"],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
