@@ -49,11 +49,12 @@ test.each(Object.entries(RENAMINGS))(
     const nameIn = async (answering: Answering) =>
       (await readsOf(cluster, answering).reads.names()).get(hex(id("app")));
     expect(await nameIn(first)).toBe("bob/a");
-    let questions = 0;
+    const questions: string[] = [];
     const second: Answering = (replica, path, answer) => {
       if (replica === 1) return NEVER;
+      questions.push(path);
       // Long enough for different pages to be settled, which the liar and replica 2 could confirm together.
-      const lags = replica === 3 ? !caughtUp : ++questions < 40;
+      const lags = replica === 3 ? !caughtUp : questions.filter((each) => each === path).length < 40;
       return lags ? (changed.get(path) as Answer) : answer();
     };
     expect(await nameIn(second)).toBe("bob/a");
