@@ -32,7 +32,7 @@ import { Trial } from "./trial.ts";
 
 /** The timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
-/** The state is *stuck* after this long without progress. */
+/** The state is *stuck* after this long without a step on it. Log that it cannot use yet does not count. */
 const STUCK_US = 3_000_000;
 const STARVED_US = 1_000_000;
 const REPLAY_BYTES = 4 * 1024 * 1024;
@@ -76,6 +76,7 @@ export class Attempt {
   #place: Position;
   readonly #startedUs: number;
   #progressUs: number;
+  #steppedUs: number;
   /** How long the chunks have taken, up to the last one that was written. */
   #investedUs = 0;
   /** The part of `#logWaitUs` that is not held against the donor. */
@@ -93,6 +94,7 @@ export class Attempt {
     this.#place = { instance, digest, timestampMs };
     this.#startedUs = port.nowUs();
     this.#progressUs = this.#startedUs;
+    this.#steppedUs = this.#startedUs;
     this.#root = rootOf(crypto, genesis, header);
     this.#startedEmpty = held.size === 0;
     this.fetch = new CheckpointFetch({
@@ -181,7 +183,7 @@ export class Attempt {
   }
 
   get #isStuck(): boolean {
-    return this.#phase === "ready" && this.#stalledUs >= STUCK_US;
+    return this.#phase === "ready" && this.#options.port.nowUs() - this.#steppedUs >= STUCK_US;
   }
 
   progressed(): void {
@@ -212,6 +214,7 @@ export class Attempt {
 
   onReport(report: Extract<StagingReport, { type: "completed" | "replayed" | "root" | "tried" }>): void {
     this.#enter(this.believed ? "believed" : "ready");
+    this.#steppedUs = this.#options.port.nowUs();
     if (report.type === "root") this.#confirmers.add(report.instance, report.root);
     if (report.type === "tried") this.trial.tried(report.instance, report.root);
   }

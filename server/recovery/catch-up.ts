@@ -418,11 +418,14 @@ export class CatchUp {
     return true;
   }
 
-  /** Batches from the remaining members do not extend the wait, because a faulty one could send them one by one. */
+  /**
+   * Neither batches from the remaining members nor open requests to them extend the wait, because a faulty one could
+   * send the batches one by one, or never answer.
+   */
   #isScarceForLong(outOfReachMs: number): boolean {
     const { view, nowUs } = this.#context;
-    const course = this.#course;
-    const lacking = course ? [...this.#lacks.values()].filter((instance) => instance > course.from).length : 0;
+    const from = this.#course?.from ?? this.#chain.lastDecided.instance;
+    const lacking = [...this.#lacks.values()].filter((instance) => instance > from).length;
     this.#scarceSinceUs = lacking >= view.weakQuorum ? (this.#scarceSinceUs ?? nowUs) : null;
     return this.#scarceSinceUs !== null && nowUs - this.#scarceSinceUs >= SCARCE_LOG_WAIT_US + outOfReachMs * 1_000;
   }

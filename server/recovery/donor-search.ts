@@ -26,7 +26,9 @@ const YOUNGER_WAIT_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 10;
 /** A smaller state is loaded twice sooner than the members could meet at one instance. */
 const RENDEZVOUS_BYTES_MIN = 8 * 1024 * 1024;
-/** Longer than the interval of offers during a rendezvous. */
+/** Members answer at most every 100 ms. */
+const FIRST_OFFER_INTERVAL_US = 200_000;
+/** Longer than the interval of offers while a rendezvous finds its instance. */
 const SAMPLE_US = 300_000;
 
 export interface DonorSearchOptions {
@@ -95,9 +97,10 @@ export class DonorSearch {
     return Math.max(this.#position + 1, instance, asksAgain ? this.#options.offers.target : 0);
   }
 
-  /** True if a donor can be expected soon, so that offers should be requested more often. */
-  get isUrgent(): boolean {
-    return (this.#tried.size === 0 || this.#rendezvous !== null) && this.#searchedUs < YOUNGER_WAIT_US;
+  /** How soon a donor can be expected. The longer it has taken, the less a short interval between offers gains. */
+  get expectedUs(): number {
+    const isExpected = this.#tried.size === 0 || this.#rendezvous !== null;
+    return isExpected ? Math.max(FIRST_OFFER_INTERVAL_US, this.#searchedUs / 10) : Number.POSITIVE_INFINITY;
   }
 
   /** The W-th highest claim, which f faulty members cannot raise. */

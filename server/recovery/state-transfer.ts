@@ -39,8 +39,6 @@ import { ProvenLog } from "./proven-log.ts";
 import type { StagingReport, TransferEffect, TransferInput, TransferPort, TransferState } from "./transfer-contract.ts";
 
 const OFFER_INTERVAL_US = 1_000_000;
-/** How often offers are requested until the first donor is chosen. Members answer at most every 100 ms. */
-const FIRST_OFFER_INTERVAL_US = 200_000;
 const LOG_BUFFER_BYTES_MAX = 32 * 1024 * 1024;
 
 export interface StateTransferOptions {
@@ -308,7 +306,7 @@ export class StateTransfer {
   // ---- advancing the transfer
 
   #advance(): void {
-    const intervalUs = !this.#phase.attempt && this.#donors.isUrgent ? FIRST_OFFER_INTERVAL_US : OFFER_INTERVAL_US;
+    const intervalUs = this.#phase.attempt ? OFFER_INTERVAL_US : Math.min(this.#donors.expectedUs, OFFER_INTERVAL_US);
     if (this.#nowUs - this.#offersAskedUs >= intervalUs) {
       this.#offersAskedUs = this.#nowUs;
       for (const member of this.#options.view.members) this.#askOffer(member.id);

@@ -96,8 +96,8 @@ export class Serving {
     const { view, firstInstance } = this.#context;
     if (instance < firstInstance || !memberOf(view, to)) return false;
     if (!lastFetched) {
-      const others = view.members.map(({ id }) => id).filter((id) => id !== to);
-      chain.fetchBatch(instance, digest, others);
+      const members = view.members.map(({ id }) => id);
+      chain.fetchBatch(instance, digest, members);
       return false;
     }
     const { bytes, previous } = lastFetched;

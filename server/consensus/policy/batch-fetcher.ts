@@ -66,10 +66,15 @@ export class BatchFetcher implements Listener {
   }
 
   #askForLast(sources: readonly ReplicaId[]): void {
-    const { view, arrivals } = this.#context;
+    const { view, arrivals, self } = this.#context;
     const { instance, digest } = this.#chain.lastDecided;
     const isArriving = ({ source, atUs }: BatchFetch): boolean => arrivals.delivers(source, "HISTORY", atUs);
-    const next = this.#next(this.#ofLast, digest, sources, isArriving);
+    // A SYNC and a trial name different sources. With one counter for both, a member could steer it past those that
+    // have the batch. So the members take turns by id.
+    const last = this.#ofLast?.source ?? -1;
+    const others = sources.filter((id) => id !== self).sort((a, b) => a - b);
+    const source = others.find((id) => id > last) ?? others[0];
+    const next = source === undefined ? null : this.#next(this.#ofLast, digest, [source], isArriving);
     if (!next) return;
     this.#ofLast = next;
     const regency = this.#regency.number;

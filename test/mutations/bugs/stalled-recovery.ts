@@ -101,4 +101,22 @@ export const BUGS: readonly Mutation[] = [
     find: "this.#voteRecovery.forgotten ? WANTED_FORGOTTEN :",
     replace: "false ? WANTED_FORGOTTEN :",
   },
+  {
+    name: "later-log-delays-the-trial",
+    breaks: "availability",
+    rule: "6: log that the state cannot use yet does not keep it from being stuck",
+    foundBy: "test/unit/recovery/one-liar.test.ts",
+    file: "server/recovery/attempt.ts",
+    find: "this.#options.port.nowUs() - this.#steppedUs >= STUCK_US",
+    replace: "this.#stalledUs >= STUCK_US",
+  },
+  {
+    name: "silent-member-prevents-a-transfer",
+    breaks: "availability",
+    rule: "6: a log that W members lack is awaited for a limited time, however short it is",
+    foundBy: "test/unit/recovery/catch-up.test.ts",
+    file: "server/recovery/catch-up.ts",
+    find: "this.#course?.from ?? this.#chain.lastDecided.instance;",
+    replace: "this.#course?.from ?? Number.POSITIVE_INFINITY;",
+  },
 ];

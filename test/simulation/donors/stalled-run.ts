@@ -17,6 +17,7 @@ import type { Outcome } from "./run.ts";
 const PERIOD = 20;
 /** Far above what any liar is known to achieve, so that only a wait without an end fails a run. */
 const RESUME_SECONDS = 900;
+const SHORT_GAP = 5;
 const VOTES: readonly Message["type"][] = ["PROPOSE", "WRITE", "ACCEPT"];
 
 export interface Stalling {
@@ -36,6 +37,10 @@ export interface Stalling {
   /** Whether the faulty members fall silent after the first transfer. */
   readonly fallSilent: boolean;
   readonly common: boolean;
+  /** Whether the victims miss only a few instances, which the others have removed to reclaim space. */
+  readonly shortGap: boolean;
+  /** Whether the victims' first transfer falls into an outage, so that they return to the log. */
+  readonly outage: boolean;
 }
 
 function drawStalling(random: Random): Stalling {
@@ -52,6 +57,8 @@ function drawStalling(random: Random): Stalling {
     leaderChange: random.chance(0.5),
     fallSilent: random.chance(0.5),
     common: random.chance(0.2),
+    shortGap: random.chance(0.2),
+    outage: random.chance(0.25),
   };
 }
 
@@ -138,11 +145,13 @@ export class StalledRun {
   async #play(): Promise<void> {
     const world = this.#world;
     const kv = await world.connect("writer", 0);
-    const paths = this.#victims.flatMap(({ self }) => world.machines.map((other) => [self, other.self] as const));
-    const heal = world.network.block([...paths, ...paths.map(([a, b]) => [b, a] as const)], 1_000);
-    for (const end = 3 * PERIOD + this.#random.below(PERIOD); world.decided < end; ) await kv.put("k", "v");
+    const end = 3 * PERIOD + this.#random.below(PERIOD);
+    while (this.#plan.shortGap && world.decided < end - SHORT_GAP) await kv.put("k", "v");
+    const heal = this.#cutOffVictims();
+    while (world.decided < end) await kv.put("k", "v");
     await this.#stall(kv);
     heal();
+    if (this.#plan.outage) this.#interruptTransfer().catch((error: unknown) => world.scheduler.fail(error));
     const sinceUs = world.nowUs;
     this.#afterTransfer().catch((error: unknown) => world.scheduler.fail(error));
     const put = (): Promise<boolean> => kv.put("k", "next").then(Boolean, () => false);
@@ -157,6 +166,19 @@ export class StalledRun {
     );
   }
 
+  #cutOffVictims(): () => void {
+    const { machines, network } = this.#world;
+    const paths = this.#victims.flatMap(({ self }) => machines.map((other) => [self, other.self] as const));
+    return network.block([...paths, ...paths.map(([a, b]) => [b, a] as const)], 1_000);
+  }
+
+  async #interruptTransfer(): Promise<void> {
+    while (!this.#victims.some(({ host }) => host?.stage.type === "transfer")) await this.#sleep(0.002);
+    const heal = this.#cutOffVictims();
+    await this.#sleep(25);
+    heal();
+  }
+
   async #stall(kv: Kv<string>): Promise<void> {
     const [world, random] = [this.#world, this.#random];
     const { mode, newestCheckpoints, unwritten, leaderChange } = this.#plan;
@@ -164,6 +186,11 @@ export class StalledRun {
     await this.#sleep(20);
     const last = world.decided + 1;
     this.#last = last;
+    for (const { storage, replica } of this.#plan.shortGap ? world.machines : []) {
+      if (replica?.executedInstance !== last - 1) continue;
+      replica.archive.requestRoot(last - 1);
+      await storage?.journal.truncate(last - 1);
+    }
     if (unwritten) for (const machine of this.#ahead) machine.stalledUntilUs = world.nowUs + 60 * SECOND_US;
     kv.put("k", "last", { timeoutMs: 1_000 }).catch(() => {});
     await this.#sleep(0.5);
@@ -179,7 +206,7 @@ export class StalledRun {
 
   async #afterTransfer(): Promise<void> {
     const { mode, crashes, fallSilent } = this.#plan;
-    const hasState = ({ replica }: Machine): boolean => (replica?.executedInstance ?? 0) > PERIOD;
+    const hasState = ({ replica }: Machine): boolean => (replica?.executedInstance ?? 0) >= this.#last - 1;
     while (!this.#victims.some(hasState)) await this.#sleep(0.02);
     for (const { storage } of this.#victims.filter(hasState)) {
       if (storage?.state.note("settled")) this.#story.add("a stalled cluster: confirmed by a trial");

@@ -64,7 +64,7 @@ function catchUpWith(setting: Setting): CatchUp {
  * When the log counts as out of reach, in microseconds after the start: three others are ahead and none has the next
  * batch.
  */
-function givesUpAfter(outOfReachUs: number, untilUs: number): number | null {
+function givesUpAfter(outOfReachUs: number, untilUs: number, silent: number | null = null): number | null {
   let nowUs = START_US;
   let gaveUpUs: number | null = null;
   const asked: number[] = [];
@@ -95,13 +95,17 @@ function givesUpAfter(outOfReachUs: number, untilUs: number): number | null {
       catchUp.onStatus(from, { type: "STATUS", ...status });
     }
     catchUp.onTimers();
-    for (const from of asked.splice(0)) {
+    for (const from of asked.splice(0).filter((id) => id !== silent)) {
       const nothing = { previous: DIGEST, batches: [], proof: null };
       catchUp.onHistory(from, { type: "HISTORY", view: 0, regency: 0, from: 6, ...nothing });
     }
   }
   return gaveUpUs;
 }
+
+it("a member that claims a short log and never answers does not keep a replica from its next transfer", () => {
+  expect(givesUpAfter(5_000_000, 30_000_000, OTHERS[0])).not.toBeNull();
+});
 
 /** What an empty replica does when members with these heights connect, one every 100 ms, and when. */
 function emptyAmong(

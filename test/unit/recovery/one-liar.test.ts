@@ -8,7 +8,7 @@ import { expect, it } from "vitest";
 import { OFFERED_ROOTS_MAX } from "../../../protocol/base/limits.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { Patience } from "../../../server/recovery/patience.ts";
-import { cluster, lying, type Setup } from "./cluster.ts";
+import { cluster, flipped, lying, type Setup } from "./cluster.ts";
 import { signedRoot } from "./history.ts";
 import type { Run, RunOptions } from "./run.ts";
 
@@ -134,6 +134,30 @@ it("a member that withdraws each root before the state gets there cannot lead it
   sendsLog = true;
   run.until(8);
   expect(run.of("computeRoot").map(({ instance }) => instance)).toEqual([200]);
+});
+
+it("a trial starts although new batches keep arriving far above the state", () => {
+  // The donor keeps its request open most of the time, so that the others are asked for the later batches.
+  const late: { atUs: number; message: MessageOf<"HISTORY"> }[] = [];
+  const lie = lying("HISTORY", (message) => {
+    late.push({
+      atUs: run.nowUs + 800_000,
+      message: { ...message, batches: message.batches.slice(0, 1).map(flipped), proof: null },
+    });
+    return null;
+  });
+  const { run, history, peers } = cluster(1, [
+    { checkpoints: [390], roots: [134], logFirst: 201 },
+    { checkpoints: [358], logFirst: 201, down: true },
+    { checkpoints: [133], neverTakes: true, lie },
+  ]);
+  run.until(100, ({ nowUs }) => {
+    Object.assign(peers[1]?.options ?? {}, { down: nowUs < 1_500_000 });
+    if (nowUs % 2_000_000 === 0) history.grow(history.length + 1);
+    for (const { message } of late.splice(0, late.filter(({ atUs }) => atUs <= nowUs).length)) run.deliver(2, message);
+  });
+  expect(run.donors[0]).toBe(2);
+  expect(run.right).toBe(true);
 });
 
 it("f faulty members and a second one that lags cannot end a transfer before the others have answered", () => {

@@ -69,8 +69,17 @@ it("a replica with a fetched state gets its last batch from a member that has on
   const { drops } = cores;
   cores.drops = (from, to, message) => message.type === "STOP" || drops(from, to, message);
   const served = () => sent("HISTORY").flatMap(({ message }) => (message.type === "HISTORY" ? message.batches : []));
-  for (let asked = 0; asked < 4 && served().length === 0; asked++) {
-    cores.cluster.receive(cores.replica(2), 3, { type: "FETCH_HISTORY", view: 0, regency: 0, from: 1, to: 1 });
+  // The dead leader asks in between, which must not steer the fetch away from the only member that answers.
+  cores.connect([1, 2], [2, 3]);
+  cores.cluster.block(3, 2);
+  for (let asked = 0; asked < 6 && served().length === 0; asked++) {
+    cores.cluster.receive(cores.replica(2), asked % 2 === 0 ? 3 : 0, {
+      type: "FETCH_HISTORY",
+      view: 0,
+      regency: 0,
+      from: 1,
+      to: 1,
+    });
     cores.run(1_000);
   }
   expect(served()[0]).toEqual(cores.replica(1).disk.instances.get(1)?.batch);
