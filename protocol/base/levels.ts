@@ -96,6 +96,8 @@ export const SINCE = {
   rightsBeforeSpace: 11,
   /** The work of a batch is limited for each account, and in total. Requests beyond that are deferred. */
   batchBounds: 12,
+  /** A client without write rights has few leases, also if no quota limits it. */
+  readerLeases: 12,
   /** The first snapshot of a `snapshotted` service is stored even if it is empty. */
   emptySnapshots: 12,
   /** A `snapshotted` service is told of revoked clients. */

@@ -199,6 +199,8 @@ export const HISTORY_LIMITS = {
 export const LEASES_PER_COMMAND_MAX = 10_000;
 export const LEASES_MAX = 1_000_000;
 export const LEASES_PER_CLIENT_MAX = 100_000;
+/** From level 12 on, for a client without write rights. Its leases hold no key, but take the room of keys. */
+export const LEASES_PER_READER_MAX = 1_000;
 /** Bounds for a lease's TTL. */
 export const LEASE_SECONDS_MIN = 5;
 export const LEASE_SECONDS_MAX = 9_000_000_000;

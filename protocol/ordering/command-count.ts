@@ -23,15 +23,17 @@ export function uncountedCommands(commands: readonly Uint8Array[]): number {
 }
 
 function countAll(commands: readonly Uint8Array[]): number {
-  for (const command of commands) if (isTransaction(command)) return recall(counts, commands, sumParts);
+  for (const command of commands)
+    if (isTransaction(command)) return commands.length + recall(counts, commands, sumParts);
   return commands.length;
 }
 
+/** A request can have two million parts, so only inner transactions become objects. */
 function sumParts(commands: readonly Uint8Array[], depth = 1): number {
-  let parts = commands.length;
+  let parts = 0;
   for (const command of commands) {
-    const outline = isTransaction(command) && depth <= TXN_DEPTH_MAX ? outlineOf(command) : null;
-    if (outline) parts += outline.comparisons + sumParts(outline.operations, depth + 1);
+    const outline = isTransaction(command) && depth <= TXN_DEPTH_MAX ? outlineOf(command, "transactions") : null;
+    if (outline) parts += outline.parts + sumParts(outline.operations, depth + 1);
   }
   return parts;
 }

@@ -232,6 +232,19 @@ class FieldReader {
     return new ByteView(this.#buffer, this.#bytes.byteOffset + start, length);
   }
 
+  /** Like `bytes`, but skips anything other than a transaction without allocating. */
+  transactionOrSkip(): Uint8Array | null {
+    const before = this.#at;
+    const length = this.#readHead(BYTES);
+    if (length >= START_BYTES && beginsAs(this.#bytes, TXN, 3, this.#at)) {
+      this.#at = before;
+      return this.bytes(REQUEST_BYTES_MAX);
+    }
+    if (length > REQUEST_BYTES_MAX) this.#fail();
+    else this.#at += length;
+    return null;
+  }
+
   #readHead(kind: number): number {
     if (this.#at >= this.#length) return this.#fail();
     const short = (this.#bytes[this.#at++] as number) - kind;
@@ -250,8 +263,8 @@ class FieldReader {
   }
 }
 
-function beginsAs(input: Uint8Array, tag: number, fields: number): boolean {
-  return input[1] === tag && input[0] === LIST + 1 + fields;
+function beginsAs(input: Uint8Array, tag: number, fields: number, at = 0): boolean {
+  return input[at + 1] === tag && input[at] === LIST + 1 + fields;
 }
 
 export function decodeFlatCommand(input: Uint8Array): Command | null {
@@ -271,15 +284,16 @@ export function isTransaction(input: Uint8Array): boolean {
 }
 
 export interface TransactionOutline {
-  readonly comparisons: number;
-  /** Those of both branches, still encoded. */
+  /** The number of its comparisons and operations. */
+  readonly parts: number;
+  /** The wanted operations of both branches, still encoded. */
   readonly operations: readonly Uint8Array[];
 }
 
 /**
  * For counting the parts of what `isTransaction` accepts. Null exactly if it cannot be decoded, but nothing is thrown.
  */
-export function outlineOf(input: Uint8Array): TransactionOutline | null {
+export function outlineOf(input: Uint8Array, wanted: "all" | "transactions" = "all"): TransactionOutline | null {
   const fields = new FieldReader(input);
   const comparisons = fields.listLength();
   if (comparisons > TXN_LIST_MAX) return null;
@@ -292,12 +306,17 @@ export function outlineOf(input: Uint8Array): TransactionOutline | null {
     fields.bytes(DECODED_BYTES_MAX.value);
   }
   const operations: Uint8Array[] = [];
+  let parts = comparisons;
   for (let branch = 0; branch < 2; branch++) {
     const count = fields.listLength();
     if (count > TXN_LIST_MAX) return null;
-    for (let left = count; left > 0 && !fields.hasFailed; left--) operations.push(fields.bytes(REQUEST_BYTES_MAX));
+    parts += count;
+    for (let left = count; left > 0 && !fields.hasFailed; left--) {
+      const operation = wanted === "all" ? fields.bytes(REQUEST_BYTES_MAX) : fields.transactionOrSkip();
+      if (operation) operations.push(operation);
+    }
   }
-  return fields.isComplete ? { comparisons, operations } : null;
+  return fields.isComplete ? { parts, operations } : null;
 }
 
 function readPageAt(fields: FieldReader): PageAt<Uint8Array> | null {

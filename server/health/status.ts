@@ -341,7 +341,7 @@ export class Health implements AdminRoutes {
       plainClients: this.#parts.plainClients.status,
       recovery: host.recovery,
       alarms: this.#alarms,
-      memory: running ? heap.measure(running.replica.heldBytes) : null,
+      memory: running ? heap.measure(running.replica.heldBytes, running.replica.lentBytes) : null,
       disk: await this.#disk(),
       settings: this.#parts.settings.status,
     };

@@ -11,7 +11,7 @@ import type { Certificate } from "../network/gateway/certificate.ts";
 import type { GatewayOptions } from "../network/gateway/gateway.ts";
 import { serverCrypto } from "../ports/sodium.ts";
 import type { Driver } from "../replica/driver.ts";
-import { V8 } from "../replica/heap.ts";
+import { CONNECTIONS_IN_FULL_HEAP } from "../replica/heap.ts";
 import type { Executor } from "../service/executor.ts";
 import type { AtView } from "./replica-links.ts";
 
@@ -19,9 +19,6 @@ import type { AtView } from "./replica-links.ts";
 export function unreadBytesMax(memoryBytes: number): number {
   return Math.min(CONNECTIONS_QUEUE_BYTES_MAX, Math.max(2 * CONNECTION_QUEUE_BYTES_MAX, memoryBytes / 16));
 }
-
-/** A sixteenth of the heap. A connection takes 3.6 kB, with the keys of its client. */
-const CONNECTIONS_IN_FULL_HEAP = V8.bytesMax / 16 / 3_600;
 
 export function gatewayOptions(
   config: ServerConfig,

@@ -37,6 +37,7 @@ export interface ReplicaParts {
         | "batchCostMax"
         | "pendingRequestsMax"
         | "roomFor"
+        | "lentTo"
         | "cacheBytesMax"
       >
     | undefined;

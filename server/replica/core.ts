@@ -144,6 +144,7 @@ export class Core {
       preVote: this.#preVote,
       vouching,
       caution,
+      forwarding: this.#forwarding,
       wakeTime,
       catchUp,
     });

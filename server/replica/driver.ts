@@ -28,9 +28,11 @@ import { Notary } from "../proofs/notary.ts";
 import type { Trees } from "../proofs/trees.ts";
 import { buildAnswering } from "../requests/answering.ts";
 import { Authenticity } from "../requests/authenticity.ts";
+import { ForwardTurns } from "../requests/forward-turns.ts";
 import { Intake } from "../requests/intake.ts";
 import type { IntakeCounts } from "../requests/intake-contract.ts";
 import type { ReadScheduler } from "../requests/read-scheduler.ts";
+import { PacedRechecks } from "../requests/rechecks.ts";
 import type { Replies } from "../requests/replies.ts";
 import { Revocations } from "../requests/revocations.ts";
 import { Space } from "../requests/space.ts";
@@ -76,6 +78,7 @@ export class Driver {
   readonly leaderHint: LeaderHint;
   readonly #replies: Replies;
   readonly #revocations: Revocations;
+  readonly #forwards: ForwardTurns;
   readonly #audience: Audience;
   readonly #wakeUp: WakeUp;
   readonly #effects: Effects;
@@ -126,6 +129,7 @@ export class Driver {
         signer,
         authenticate,
         settled: (request) => executor.screening.settled(request),
+        rechecks: new PacedRechecks(parts.clock, (request) => executor.screening.settled(request)),
         options: parts.options,
         firstInstance: views.chain.firstInstanceOf(cluster.view.id),
         viewAt: (instance) => views.chain.at(instance),
@@ -200,6 +204,7 @@ export class Driver {
     this.requestCounts = answering.counts;
     this.intake = new Intake(parts, serving, answering);
     this.#revocations = new Revocations(parts.clock, serving);
+    this.#forwards = new ForwardTurns(parts.clock, Math.max(1, cluster.view.n - 1), serving);
     this.leaderHint = new LeaderHint(cluster.view, { core, space, readiness, floods: this.intake.floods });
     this.#effects = new Effects(parts, {
       space,
@@ -248,7 +253,11 @@ export class Driver {
   }
 
   get heldBytes(): number {
-    return this.#parts.executor.heldBytes + this.trees.heldBytes + this.watches.heldBytes;
+    return this.#parts.executor.heldBytes + this.trees.heldBytes + this.lentBytes;
+  }
+
+  get lentBytes(): number {
+    return this.watches.heldBytes + (this.#parts.heap?.lentTo(this.#gateway?.connections ?? 0) ?? 0);
   }
 
   /** Undefined if the heap is not measured. */
@@ -294,7 +303,8 @@ export class Driver {
       this.steps.received(from, message);
       this.#lieDetector.received(from, message);
       this.#crashProbe.received(from, message);
-      this.input({ type: "message", from, message });
+      if (message.type === "FORWARD") this.#forwards.receive(from, message);
+      else this.input({ type: "message", from, message });
     } else if (isFor("replies", message)) this.#collect(from, message);
     else if (isFor("archive", message)) this.archive.summary(from, message);
   }
@@ -381,6 +391,7 @@ export class Driver {
       this.#spaceReporter.reportIfDue();
       this.watches.runPass();
       this.#revocations.runPass();
+      this.#forwards.runPass();
       this.intake.runPass();
       this.reads.runPass();
       this.leaderHint.announceIfChanged(this.#gateway);

@@ -10,6 +10,7 @@ import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { REQUEST_HEAP_BYTES } from "../../protocol/ordering/packed-request.ts";
 import type { Alarm, HeapUse } from "../../protocol/status.ts";
+import type { HeapRoom } from "../requests/watches/watch-limit.ts";
 import type { ProcessMemory } from "./process-memory.ts";
 
 const MIB = 1024 * 1024;
@@ -30,7 +31,10 @@ const FINE = 0.93;
  */
 const FULL = 0.5;
 const FULL_TIMES = 2;
-/** The share of the reserve that watches and connections may use, so that they go on while new keys are refused. */
+/**
+ * The share of the reserve that watches and connections may use, so that they go on while new keys are refused. Beyond
+ * it they only borrow room that keys do not need yet.
+ */
 const CLIENTS_SHARE = FULL / 2;
 const CLIENTS_ALLOWANCE_BYTES_MAX = 8 * MIB;
 /**
@@ -52,6 +56,11 @@ const CHECK_BYTES = 2 * MIB;
 /** The garbage that bulk changes may leave, as a share of the live heap. V8 alone lets a large heap grow fourfold. */
 const BULK_GARBAGE_SHARE = 1 / 4;
 const BULK_GARBAGE_BYTES_MIN = 32 * MIB;
+/** The young generation that launch.sh chooses. */
+const YOUNG_BYTES = 48 * MIB;
+/** A connection, with the keys of its client. */
+const CONNECTION_HEAP_BYTES = 3_600;
+const CONNECTIONS_SHARE = 1 / 16;
 
 export interface HeapFigures {
   /** Maximum size of the old generation. */
@@ -74,6 +83,8 @@ const PROCESS_ALARM = `the process is close to its memory limit: ${REFUSED}, or 
 
 export interface Guarded {
   readonly space: { memoryLow: boolean };
+  /** The part of the held bytes that watches and connections take. It does not count towards MEMORY_LOW. */
+  readonly lentBytes?: number;
   halt(error: unknown): void;
 }
 
@@ -89,7 +100,7 @@ export class Heap {
   #live = 0;
   /** Bytes that the service held at that collection; null until the next check. */
   #heldThen: number | null = 0;
-  #heldWhenGuarded = 0;
+  #keptWhenGuarded = 0;
   /** Consecutive full collections that left too much in use. */
   #fullTimes = 0;
   /** When the last full collection ended, and how long a forced one takes. */
@@ -164,9 +175,15 @@ export class Heap {
   }
 
   /** The room for watches and connections: what keys have left free, and a part of the reserve. */
-  roomFor(heldBytes: number): { readonly freeBytes: number; readonly allowanceBytes: number } {
-    const freeBytes = this.#liveBytesMax + this.#reserveBytes * CLIENTS_SHARE - this.#estimate(heldBytes);
-    return { freeBytes, allowanceBytes: Math.min(CLIENTS_ALLOWANCE_BYTES_MAX, this.bytesMax / 128) };
+  roomFor(heldBytes: number): HeapRoom {
+    const reservedBytes = this.#reserveBytes * CLIENTS_SHARE;
+    const freeBytes = this.#liveBytesMax + reservedBytes - this.#estimate(heldBytes);
+    return { freeBytes, reservedBytes, allowanceBytes: Math.min(CLIENTS_ALLOWANCE_BYTES_MAX, this.bytesMax / 128) };
+  }
+
+  /** What may be lent to these connections. Further ones count like keys, because nothing closes them. */
+  lentTo(connections: number): number {
+    return Math.min(connections * CONNECTION_HEAP_BYTES, this.bytesMax * CONNECTIONS_SHARE);
   }
 
   #estimate(heldBytes: number): number {
@@ -205,11 +222,11 @@ export class Heap {
     return this.#alarm;
   }
 
-  /** `heldBytes` estimates the service's heap use. */
-  measure(heldBytes: number): HeapUse {
+  /** `heldBytes` estimates the service's heap use, with `Guarded.lentBytes`. */
+  measure(heldBytes: number, lentBytes = 0): HeapUse {
     const heapBytes = Math.min(this.#figures.used(), this.#estimate(heldBytes));
     const heapBytesMax = this.#figures.bytesMax;
-    this.#low = heapBytes > this.#liveBytesMax * (this.#low ? FINE : 1);
+    this.#low = heapBytes - lentBytes > this.#liveBytesMax * (this.#low ? FINE : 1);
     const process = this.#process && {
       processBytes: this.#process.residentBytes,
       processBytesMax: this.#process.limitBytes,
@@ -219,14 +236,15 @@ export class Heap {
 
   /** Called after each batch, because fast writes could use up the reserve between two periodic checks. */
   executed(replica: Guarded, heldBytes: number): void {
-    if (heldBytes - this.#heldWhenGuarded >= MIB) this.guard(replica, heldBytes);
+    // Keys can grow while the total stays the same, because they take room back from watches.
+    if (heldBytes - (replica.lentBytes ?? 0) - this.#keptWhenGuarded >= MIB) this.guard(replica, heldBytes);
   }
 
   /** Makes the replica refuse new keys while the heap is almost full, and halts it when the state does not fit. */
   guard(replica: Guarded, heldBytes: number): void {
-    this.#heldWhenGuarded = heldBytes;
+    this.#keptWhenGuarded = heldBytes - (replica.lentBytes ?? 0);
     this.#checkProcess();
-    const { low, heapBytes } = this.measure(heldBytes);
+    const { low, heapBytes } = this.measure(heldBytes, replica.lentBytes);
     this.#scaleBuffers(heapBytes);
     const idleMs = this.#figures.nowMs() - this.#collectedAtMs;
     if (low && idleMs >= Math.max(COLLECTED_MS_MAX, PAUSE_TIMES * this.#collectionMs)) this.#collect();
@@ -273,11 +291,19 @@ function oldGenerationMax(): number {
   return heapOptionBytes() ?? limit - Math.min(192 * MIB, limit / 2);
 }
 
-/** Node's option `--max-old-space-size`, or null. */
-export function heapOptionBytes(): number | null {
-  const options = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`;
+/**
+ * Node's option `--max-old-space-size`, or null. Also null if V8's limit shows that it had no effect: it was set after
+ * the start, as by a .env file, or a percentage takes precedence.
+ */
+export function heapOptionBytes(
+  options = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`,
+  limitBytes = getHeapStatistics().heap_size_limit,
+): number | null {
   const told = [...options.matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1];
-  return told === undefined ? null : Number(told) * MIB;
+  const bytes = Number(told) * MIB;
+  // The rest of the limit is the young generation, which has three spaces of whole MiB.
+  const youngBytes = limitBytes - bytes;
+  return bytes > 0 && youngBytes > 0 && (youngBytes >= YOUNG_BYTES || youngBytes % (3 * MIB) === 0) ? bytes : null;
 }
 
 export const V8: HeapFigures = {
@@ -300,3 +326,6 @@ export const V8: HeapFigures = {
   collectSoon,
   nowMs: () => performance.now(),
 };
+
+/** The connections that stay open when the room is used up. */
+export const CONNECTIONS_IN_FULL_HEAP = (V8.bytesMax * CONNECTIONS_SHARE) / CONNECTION_HEAP_BYTES;

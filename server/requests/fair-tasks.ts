@@ -67,10 +67,12 @@ class TaskLane<T> implements Lane<Waiting<T>> {
 export class FairTasks<T> {
   readonly #lanes = new Map<Digest, TaskLane<T>>();
   readonly #pauseEndUs: PauseEnd;
+  readonly #limits: () => QueueLimits;
   readonly #total = { requests: 0, bytes: 0 };
 
-  constructor(pauseEndUs: PauseEnd = () => null) {
-    this.#pauseEndUs = pauseEndUs;
+  constructor(options: { readonly pauseEndUs?: PauseEnd; readonly limits?: () => QueueLimits } = {}) {
+    this.#pauseEndUs = options.pauseEndUs ?? (() => null);
+    this.#limits = options.limits ?? (() => LIMITS);
   }
 
   /** When the next task may run: 0 for now, Infinity if none is waiting. */
@@ -93,7 +95,7 @@ export class FairTasks<T> {
   }
 
   room(client: Digest, bytes: number): boolean {
-    return hasRoom(LIMITS, bytes, this.#total, this.#lanes.get(client));
+    return hasRoom(this.#limits(), bytes, this.#total, this.#lanes.get(client));
   }
 
   add(client: Digest, task: T, size: { cost: number; bytes: number }): void {

@@ -3,7 +3,8 @@
  * 1. Queue space is checked before any hash or MAC. Without space the answer is BUSY, as often as `BusyAllowance`
  *    permits.
  * 2. The intake stage (intake-stage/) authenticates the request.
- * 3. The state shows whether the client has rights, and whether the request was already executed.
+ * 3. In the account's turn (turns.ts), the state shows whether the client has rights, and whether the request was
+ *    already executed.
  * 4. The core receives the request with its original bytes, so it is never re-encoded. One that needs no ordering goes
  *    to the read scheduler instead.
  */
@@ -19,6 +20,7 @@ import {
   PART_BYTES,
   type Repeat,
 } from "../../protocol/gateway/large-requests.ts";
+import { packIfCrowded } from "../../protocol/ordering/packed-request.ts";
 import {
   decodeRequest,
   EVERYBODY,
@@ -30,7 +32,7 @@ import {
 import { lotOf, requestCost } from "../consensus/queue/admission.ts";
 import { sourceOf } from "../consensus/queue/quotas.ts";
 import { isSigned } from "../consensus/queue/request-queue.ts";
-import type { ClientConnection } from "../network/base/contract.ts";
+import { type ClientConnection, senderOf } from "../network/base/contract.ts";
 import type { OrderedReply } from "../service/screening.ts";
 import type { Answering } from "./answering.ts";
 import { Bodies, withoutBody } from "./bodies.ts";
@@ -38,11 +40,13 @@ import { BusyAllowance } from "./busy-allowance.ts";
 import { FloodBacklog } from "./flood-backlog.ts";
 import type { IntakeCounts, IntakeParts, ServingReplica } from "./intake-contract.ts";
 import type { IntakeStage, Judged, Outcome } from "./intake-stage/contract.ts";
+import { intakeLimits } from "./queue-limits.ts";
 import type { ReadScheduler } from "./read-scheduler.ts";
 import { type Asking, type Received, type Size, sizeOf } from "./received.ts";
 import type { Refusals } from "./refusals.ts";
 import { Repetitions } from "./repetitions.ts";
 import type { Replies } from "./replies.ts";
+import { Turns } from "./turns.ts";
 import { UploadGrants } from "./upload-grants.ts";
 
 /** A revoked client's connection is closed after this many answers. */
@@ -68,6 +72,11 @@ export class Intake {
   readonly #parts: IntakeParts;
   readonly #replica: ServingReplica;
   readonly #stage: IntakeStage;
+  readonly #turns: Turns;
+  /** The commands of the requests that wait for their turn. */
+  #waitingCommands = 0;
+  /** Connections that were closed for a fault or a flood. Their waiting requests are dropped. */
+  readonly #punished = new WeakSet<ClientConnection>();
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
   readonly #repetitions = new Repetitions();
@@ -84,6 +93,8 @@ export class Intake {
     this.#refusals = answering.refusals;
     this.#reads = answering.reads;
     this.bodies = new Bodies(parts.clock);
+    const limits = () => intakeLimits(parts.heap);
+    this.#turns = new Turns({ clock: parts.clock, limits, replica });
     this.grants = new UploadGrants({
       nowUs: () => parts.clock.nowUs(),
       leads: () => replica.core.leads,
@@ -105,9 +116,9 @@ export class Intake {
     });
   }
 
-  /** Requests that are still being authenticated. */
+  /** Requests that are still being authenticated, or wait for their turn. */
   get waiting(): number {
-    return this.#stage.waiting;
+    return this.#stage.waiting + this.#turns.size;
   }
 
   close(): Promise<void> {
@@ -118,6 +129,7 @@ export class Intake {
     this.grants.closed(connection);
     // The queued requests of a client that was cut off for flooding would slow every batch for seconds.
     if (!connection.flooded) return;
+    this.#punished.add(connection);
     this.floods.cutOff(connection);
     this.#replica.schedule();
   }
@@ -146,16 +158,21 @@ export class Intake {
     this.#parts.heap?.passed(bytes.length);
     const seen = glance(bytes);
     if (seen && connection.uploadedBytes) this.grants.arrived(connection, requestKey(bytes));
+    const sender = senderOf(connection);
+    const hasTurn = this.#turns.hasRoom(sender, bytes.length);
     // Drop the request while catching up: the other replicas will order it.
     if (seen?.kind === "ordered" && this.#replica.core.behind) {
       this.#refusals.shed(connection, "this replica is catching up");
+      // Receiving it has taken time too, so a flood must still be noticed.
+      if (hasTurn) this.#turns.take({ sender, bytes: bytes.length, run: () => undefined });
+      else connection.turnedAway(bytes.length);
       return;
     }
     const size = { bytes: bytes.length, cost: requestCost(bytes.length, 1) };
     // A request with an unreadable header goes on to the stage, which rejects it as malformed.
     const room = seen === null || this.#room(connection, seen, size);
     this.bodies.entersStage(connection, bytes);
-    const enters = (room || this.#replacesBarred(bytes)) && this.#stage.submit(connection, envelope, bytes);
+    const enters = hasTurn && (room || this.#replacesBarred(bytes)) && this.#stage.submit(connection, envelope, bytes);
     // Any frame can claim the key of a barred request, so that exemption must not hide a flood.
     if (!room || !enters) connection.turnedAway(bytes.length);
     if (enters) return;
@@ -222,13 +239,25 @@ export class Intake {
   }
 
   #judged(connection: ClientConnection, outcome: Outcome): boolean {
-    const rejection = isRejection(outcome) ? outcome : this.#take(connection, outcome);
-    return rejection === null || this.#reject(connection, rejection);
+    if (isRejection(outcome)) return this.#reject(connection, outcome);
+    const { request } = outcome;
+    const sender = senderOf(connection);
+    const commands = this.#turns.isOpen(sender) ? 0 : request.commands.length;
+    this.#waitingCommands += commands;
+    if (commands > 0) packIfCrowded(request, this.#waitingCommands);
+    const run = (): void => {
+      this.#waitingCommands -= commands;
+      const rejection = this.#punished.has(connection) ? null : this.#take(connection, outcome);
+      if (rejection) this.#reject(connection, rejection);
+    };
+    this.#turns.take({ sender, bytes: request.bytes.length, run });
+    return !this.#punished.has(connection);
   }
 
   #reject(connection: ClientConnection, { action, code }: Rejection): boolean {
     this.#parts.observer.clientFault(connection.client, code);
     if (action === "ignore") return true;
+    this.#punished.add(connection);
     connection.close(4400, code);
     return false;
   }
@@ -400,6 +429,7 @@ export class Intake {
   }
 
   runPass(): void {
+    this.#turns.runPass();
     this.grants.runPass();
     this.floods.runPass();
   }

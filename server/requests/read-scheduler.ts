@@ -47,7 +47,7 @@ export class ReadScheduler {
   readonly #refusals: Refusals;
   readonly #watches: Watches;
   readonly #pauses: ReadPauses;
-  readonly #reads = new FairTasks<Task>((client) => this.#pauses.endUs(client));
+  readonly #reads = new FairTasks<Task>({ pauseEndUs: (client) => this.#pauses.endUs(client) });
   /** The cost of reads that may still be answered in this pass of the event loop. */
   #readsLeft = READS_PASS_COST;
   #waitingCommands = 0;
@@ -123,13 +123,18 @@ export class ReadScheduler {
 
   /** Answers waiting reads. Call once per pass of the event loop. */
   runPass(): void {
+    const { clock } = this.#parts;
     this.#readsLeft = READS_PASS_COST;
     this.#reads.run(
       () => this.#readsLeft > 0,
       (received) => {
         this.#waitingCommands -= received.request.commands.length;
-        const more = this.#serve(received);
-        this.#readsLeft -= costOf(received.request) + more;
+        const sinceUs = clock.nowUs();
+        const cost = costOf(received.request);
+        const estimated = this.#serve(received);
+        // Estimates miss some work, such as decoding a watch or a command that is then refused.
+        const more = Math.max(estimated, ((clock.nowUs() - sinceUs) * RESULTS_PACE) / 1_000 - cost);
+        this.#readsLeft -= cost + more;
         return more;
       },
     );

@@ -9,6 +9,7 @@
  * 4. A leader is blamed only for a request that W correct members still forward. It has then accepted that request, and
  *    treats it as urgent (client-queue.ts). An old FORWARD proves nothing: the leader may have evicted it, or
  *    restarted.
+ * 5. No leader is suspected for a settled request that a scan has left out.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -27,6 +28,7 @@ import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { Rechecks } from "../state/contract.ts";
 import { LinkBudget } from "../state/link-budget.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import { distanceAllowanceUs, roundTripUs } from "../state/measurements.ts";
@@ -66,6 +68,7 @@ export class Forwarding implements Listener {
   readonly #vouching: Vouching;
   readonly #holders: Holders;
   readonly #members: ReadonlyMap<ReplicaId, Correspondent>;
+  #isScanComplete = true;
 
   constructor(
     context: CoreContext,
@@ -240,9 +243,9 @@ export class Forwarding implements Listener {
   }
 
   /** No leader is blamed for a request that is executed, cancelled or past its deadline. */
-  #isSettled(request: Request): boolean {
+  #isSettled(request: Request, state: Pick<Rechecks, "settled"> = this.#context): boolean {
     const expired = request.deadlineMs > 0 && request.deadlineMs < this.#ordering.chain.lastDecided.timestampMs;
-    return expired || this.#isOverdueUpgrade(request) || this.#context.settled(request);
+    return expired || this.#isOverdueUpgrade(request) || state.settled(request);
   }
 
   /**
@@ -287,10 +290,21 @@ export class Forwarding implements Listener {
     const allowanceUs = distanceAllowanceUs(this.#context);
     // The leader may have evicted old FORWARDs or restarted, so they no longer justify blaming it (invariant 4).
     this.#queue.unconfirm((entry) => !this.#isWitnessed(entry, allowanceUs));
-    const settled = (entry: PendingRequest): boolean => this.#isLeftOver(entry) || this.#isSettled(entry.request);
+    const { rechecks } = this.#context;
+    const settled = (entry: PendingRequest): boolean =>
+      this.#isLeftOver(entry) || this.#isSettled(entry.request, rechecks);
     this.#queue.dropSettled(nowUs - TIMES_T.settledCheck * requestTimeoutUs, settled, SETTLED_CHECKS_MAX);
+    this.#isScanComplete = rechecks.endScan();
     const expiryUs = TIMES_T.forwardExpiry * leaderTimeoutUs + allowanceUs;
     this.#queue.dropHopeless(nowUs - expiryUs, view.witnesses, leads);
+  }
+
+  /** Checks the urgent requests that the last scan has left out (invariant 5). False if there were none. */
+  completeScan(): boolean {
+    if (this.#isScanComplete) return false;
+    this.#isScanComplete = true;
+    this.#queue.dropSettled(0, ({ request }) => this.#isSettled(request), 0);
+    return true;
   }
 
   #forward(entries: readonly PendingRequest[]): void {

@@ -32,6 +32,7 @@ export interface Watched {
   readonly preVote: PreVote;
   readonly vouching: Vouching;
   readonly caution: Caution;
+  readonly forwarding: { completeScan(): boolean };
   readonly wakeTime: WakeTime;
   readonly catchUp: { readonly behind: boolean; readonly lags: boolean; readonly provable: number };
 }
@@ -46,6 +47,8 @@ export class LeaderWatch implements Listener {
   readonly #inclusion: Inclusion;
   #draining = false;
   #handovers = 0;
+  /** The last check found a reason. */
+  #suspects = false;
 
   constructor(context: CoreContext, suspicion: Suspicion, parts: Watched) {
     this.#context = context;
@@ -66,20 +69,31 @@ export class LeaderWatch implements Listener {
   // ---- requesting a leader change
 
   onTimers(): void {
-    const { nowUs, self, allowance } = this.#context;
-    const { ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
-    const { acting } = ordering;
+    const { nowUs, allowance } = this.#context;
+    const { ordering, synchronization, forwarding } = this.#parts;
     // An observer is not a member, and has no say in leader changes.
     if (this.#context.observes) return;
     // This replica must propose or send the SYNC, but may have done so before a restart, and must not contradict that.
     // Only it knows this, so it resigns instead of letting the others wait for a timeout.
     if (ordering.obstructs) synchronization.leaveRegency();
     allowance.tick(nowUs, { roundTripUs: roundTripUs(this.#context), wantsChange: this.#leaving });
+    let reason = this.#findReason();
+    // The leader rightly ignores a request that execution would refuse. A full scan is costly, so only a new suspicion
+    // gets one.
+    if (reason && !this.#suspects && forwarding.completeScan()) reason = this.#findReason();
+    this.#suspects = reason !== null;
+    if (reason) this.onLeaderFailed(reason);
+  }
+
+  #findReason(): Reason | null {
+    const { nowUs, self } = this.#context;
+    const { ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
+    const { acting } = ordering;
     // The backstop charges the acting leader also while this replica waits for a leader change.
     const requestWaits = this.#judgeRequests();
-    if (this.#leaving) return;
+    if (this.#leaving) return null;
     const unproven = ordering.unprovenClients.length > 0;
-    const reason = this.#suspicion.verdict({
+    return this.#suspicion.verdict({
       nowUs,
       synced: synchronization.delivered,
       acting,
@@ -97,7 +111,6 @@ export class LeaderWatch implements Listener {
       transfer: unproven ? cutOff(this.#transfer, ordering.proposedSinceUs ?? nowUs) : this.#transfer,
       lagsBehindQuorum: synchronization.synchronizerLags,
     });
-    if (reason) this.onLeaderFailed(reason);
   }
 
   #judgeRequests(): RequestWaits {

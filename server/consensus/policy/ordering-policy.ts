@@ -23,6 +23,9 @@ import { Batching } from "./batching.ts";
 import { capacityOf } from "./capacity.ts";
 import { ElapsedTime } from "./elapsed-time.ts";
 
+/** So that one batch is always ordered while another is executed. */
+const BATCHES_AHEAD_MAX = 2;
+
 export class OrderingPolicy implements Policy, Listener {
   readonly agreedTime: AgreedTime;
   readonly elapsedTime: ElapsedTime;
@@ -31,8 +34,8 @@ export class OrderingPolicy implements Policy, Listener {
   readonly #queue: RequestQueue;
   /** The last journaled instance at startup. The next batches may predate the restart, and so have old timestamps. */
   readonly #journaledAtStart: number;
-  /** The requests of the batches that await execution. */
-  readonly #executing: (readonly Request[])[] = [];
+  /** The batches that await execution. */
+  readonly #executing: { readonly requests: readonly Request[]; readonly cost: number }[] = [];
   readonly #roundTripUs = (): number => roundTripUs(this.#context);
   /** The timestamp of the last decided batch. */
   #lastMs: number;
@@ -76,7 +79,18 @@ export class OrderingPolicy implements Policy, Listener {
     return this.#context.options.executionLagMax;
   }
 
+  /**
+   * While the heap limits batches, execution waits for the disk after each. The leader would fill that time with more
+   * of them, and every later request would wait for all (protocol section 8, "Memory").
+   */
+  get #isAheadOfExecution(): boolean {
+    if (this.#executing.length < BATCHES_AHEAD_MAX) return false;
+    const cost = this.#executing.reduce((sum, batch) => sum + batch.cost, 0);
+    return cost >= (this.#context.batchCostMax?.() ?? Number.POSITIVE_INFINITY);
+  }
+
   isBatchDue(sinceUs: number): boolean {
+    if (this.#isAheadOfExecution) return false;
     const dueUs = this.batching.due(this.#context.nowUs, sinceUs, this.#context.level());
     if (dueUs) this.#context.emit({ type: "wake", atUs: dueUs });
     return dueUs === 0;
@@ -87,7 +101,7 @@ export class OrderingPolicy implements Policy, Listener {
   }
 
   isEarlyBatchDue(): boolean {
-    return this.#queue.readyUs(this.#context.nowUs) === this.#context.nowUs;
+    return !this.#isAheadOfExecution && this.#queue.readyUs(this.#context.nowUs) === this.#context.nowUs;
   }
 
   planBatch(undecided: Batch | null): BatchPlan {
@@ -112,7 +126,7 @@ export class OrderingPolicy implements Policy, Listener {
   servesOthersThan(account: Digest, proposed: readonly Request[] = []): boolean {
     const isOther = ({ client }: Request): boolean => this.#queue.accounts.of(client) !== account;
     if (this.#queue.hasOthersThan(account, this.#context.nowUs)) return true;
-    return proposed.some(isOther) || this.#executing.some((requests) => requests.some(isOther));
+    return proposed.some(isOther) || this.#executing.some(({ requests }) => requests.some(isOther));
   }
 
   // ---- events
@@ -124,9 +138,9 @@ export class OrderingPolicy implements Policy, Listener {
     this.agreedTime.decided(batch.timestampMs, this.#movesTime(leader) ? leader : null);
     const excusedMs = excusedUs(this.#context, decided, candidate) / 1_000;
     this.elapsedTime.decided(elapsedMsOf(batch, this.#lastMs), { own: leader === self, excusedMs });
-    this.#queue.decided(batch.requests, nowUs);
+    const cost = this.#queue.decided(batch.requests, nowUs);
     this.batching.decided(batch.requests, nowUs);
-    this.#executing.push(batch.requests);
+    this.#executing.push({ requests: batch.requests, cost });
     this.#lastMs = batch.timestampMs;
     this.#sinceWallMs = this.#proposableSinceMs(decided, batch.timestampMs);
   }
@@ -151,7 +165,7 @@ export class OrderingPolicy implements Policy, Listener {
 
   executed({ tookUs, timestampMs, costs, pausesMs, deferred, full }: InputOf<"executed">): void {
     this.#context.executionUs = tookUs;
-    const requests = this.#executing.shift() ?? [];
+    const requests = this.#executing.shift()?.requests ?? [];
     this.#queue.executed({ requests, timestampMs, costs, pausesMs, deferred, full }, this.#context.nowUs);
   }
 

@@ -3,8 +3,8 @@
  * - the options, the wall clock, and the effects of the running step;
  * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `allowance`,
  *   `repeats`, `clocks`);
- * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `wakeMs`, `executedMs`,
- *   `viewAt`, `links` and `batchCostMax`;
+ * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `rechecks`, `wakeMs`,
+ *   `executedMs`, `viewAt`, `links` and `batchCostMax`;
  * - `debug`, which only writes to the log.
  */
 
@@ -17,7 +17,7 @@ import { LeaderAllowance } from "../deadlines/leader-allowance.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import { Arrivals } from "./arrivals.ts";
 import { Clocks } from "./clocks.ts";
-import type { Authenticate, ConsensusOptions, Effect, LinkFacts, Settled, Ticket } from "./contract.ts";
+import type { Authenticate, ConsensusOptions, Effect, LinkFacts, Rechecks, Settled, Ticket } from "./contract.ts";
 import { Repeats } from "./link-budget.ts";
 import type { Listener } from "./listener.ts";
 
@@ -26,6 +26,8 @@ const NO_EFFECTS: readonly Effect[] = [];
 export interface ContextOptions extends AgreementOptions {
   readonly authenticate: Authenticate;
   readonly settled: Settled;
+  /** Without it, every scan checks all requests. */
+  readonly rechecks?: Rechecks;
   readonly options: ConsensusOptions;
   readonly viewAt: (instance: number) => View;
   /** Carried over from the previous view (caution.ts). */
@@ -43,6 +45,7 @@ export interface ContextOptions extends AgreementOptions {
 export class CoreContext extends AgreementContext {
   readonly authenticate: Authenticate;
   readonly settled: Settled;
+  readonly rechecks: Rechecks;
   readonly options: ConsensusOptions;
   readonly viewAt: (instance: number) => View;
   readonly wakeMs: () => number | null;
@@ -75,6 +78,7 @@ export class CoreContext extends AgreementContext {
     this.authenticate = options.authenticate;
     this.debug = options.debug;
     this.settled = options.settled;
+    this.rechecks = options.rechecks ?? { settled: options.settled, endScan: () => true };
     this.options = options.options;
     this.viewAt = options.viewAt;
     this.wakeMs = options.wakeMs;

@@ -113,6 +113,14 @@ export type Authenticate = (request: Request, envelope: Uint8Array) => Authentic
 /** A request is settled once it is executed or cancelled. */
 export type Settled = (request: Request) => boolean;
 
+/** Asks `Settled` again for the pending requests, in *scans* that may be cut short to save time. */
+export interface Rechecks {
+  /** False also for a request that this scan leaves out. */
+  settled(request: Request): boolean;
+  /** False if the scan has left out a request. */
+  endScan(): boolean;
+}
+
 /** The core's read-only access to the links (server/network/base/contract.ts). Agreement does not depend on it. */
 export interface LinkFacts {
   knows(peer: ReplicaId, type: Message["type"]): boolean;

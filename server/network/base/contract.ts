@@ -129,9 +129,20 @@ export interface ClientConnection {
    * support that.
    */
   readonly together: ((send: () => void) => void) | null;
-  /** Reports that a request of this size was shed. Must be called even if the client gets no BUSY. */
+  /**
+   * Reports that a request of this size was shed. Must be called even if the client gets no BUSY. It may close the
+   * connection.
+   */
   turnedAway(bytes: number): void;
   close(code: number, reason: string): void;
+}
+
+/**
+ * Who is charged for a connection's frames before admission. The clients that a party has added count as one sender,
+ * apart from their parent, which must be able to revoke them.
+ */
+export function senderOf({ client, account }: Pick<ClientConnection, "client" | "account">): Digest {
+  return client === account ? account : `${account}+`;
 }
 
 export interface GatewayEvents {

@@ -37,6 +37,8 @@ export type Question = FetchLinks | Exclude<Signal, { type: `CAN_${string}` }>;
 export interface SessionOwner {
   readonly events: Pick<GatewayEvents, "onUpload">;
   readonly floods: Pick<FloodGuard, "turnedAway">;
+  /** Charges a frame that brings no request into the replica. It may close the session. */
+  wasted(session: ClientSession, bytes: number): void;
   auth(session: ClientSession, auth: Auth): void;
   request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void;
   repeat(session: ClientSession, repeat: Repeat): void;
@@ -49,6 +51,8 @@ export interface SessionOwner {
   remove(session: ClientSession): void;
 }
 
+/** Before AUTH there is no account to charge. A correct client gets at most 28 answers in that time. */
+export const STRANGER_FRAMES_MAX = 64;
 const WELCOME = encodeWelcome();
 const PART_ACK = encodePartAck();
 /** The close reason for unencrypted clients, which the first release shows to its user. At most 123 bytes. */
@@ -85,6 +89,7 @@ export class ClientSession implements ClientConnection, Receiver {
   readonly #owner: SessionOwner;
   readonly #carrier: Carrier;
   #joiner: PartJoiner | null = null;
+  #strangerFrames = 0;
 
   constructor(options: {
     id: number;
@@ -142,6 +147,7 @@ export class ClientSession implements ClientConnection, Receiver {
 
   turnedAway(bytes: number): void {
     this.#owner.floods.turnedAway(this.account, bytes, this.client !== this.account);
+    this.#owner.wasted(this, bytes);
   }
 
   close(code: number, reason: string): void {
@@ -182,6 +188,8 @@ export class ClientSession implements ClientConnection, Receiver {
       this.fail("BAD_FRAME", frame.code);
       return;
     }
+    if (frame.type !== "REQUEST" && frame.type !== "PART") this.#chargeControl(frame.type);
+    if (this.closed) return;
     switch (frame.type) {
       case "REQUEST":
         if (this.authenticated) this.#owner.request(this, frame.envelope, frame.request);
@@ -218,6 +226,12 @@ export class ClientSession implements ClientConnection, Receiver {
       default:
         this.#owner.answer(this, frame);
     }
+  }
+
+  #chargeControl(type: string): void {
+    // An UPLOAD discards the parts before it.
+    if (this.authenticated) this.#owner.wasted(this, type === "UPLOAD" ? this.uploadedBytes : 0);
+    else if (++this.#strangerFrames > STRANGER_FRAMES_MAX) this.fail("FLOOD", "FLOOD");
   }
 
   #announce(upload: Upload): void {

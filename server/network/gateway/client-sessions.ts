@@ -35,7 +35,7 @@ import {
 } from "../../../protocol/gateway/client-frames.ts";
 import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
 import type { Repeat } from "../../../protocol/gateway/large-requests.ts";
-import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
+import { type ClientConnection, type GatewayEvents, senderOf } from "../base/contract.ts";
 import { Strangers } from "../base/strangers.ts";
 import type { Authenticate } from "./authenticator.ts";
 import type { Carrier, CarrierLimits, Receivers } from "./carrier.ts";
@@ -43,6 +43,7 @@ import { ClientSession, type Question, type SessionOwner } from "./client-sessio
 import { FloodGuard } from "./flood-guard.ts";
 import { GatewayEncryption } from "./gateway-encryption.ts";
 import { SealedQueue } from "./sealed-queue.ts";
+import { WasteLimit } from "./waste-limit.ts";
 
 export interface GatewayLimits extends CarrierLimits {
   readonly connectionsMax: number;
@@ -108,6 +109,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   readonly events: Omit<GatewayEvents, "admit" | "administers">;
   readonly limits: GatewayLimits;
   readonly floods = new FloodGuard((client) => this.#cutOff(client));
+  readonly #waste = new WasteLimit();
   readonly #options: ClientSessionsOptions;
   readonly #open = new Set<ClientSession>();
   readonly #strangers = new Strangers<ClientSession>();
@@ -211,6 +213,10 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   sealed(session: ClientSession, frame: SealedFrame): void {
     this.floods.recordRequest(session.account, frame.message.length, this.#time.nowMs());
     if (!session.closed && !this.#sealed?.add(session, frame)) session.fail("BAD_FRAME", "UNEXPECTED_SEALED");
+  }
+
+  wasted(session: ClientSession, bytes: number): void {
+    if (!this.#waste.tryTake(senderOf(session), bytes, this.#time.nowMs())) session.fail("FLOOD", "FLOOD");
   }
 
   #cutOff(account: Digest): void {
@@ -371,6 +377,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   }
 
   #expire(): void {
+    this.#waste.expire(this.#time.nowMs());
     for (const session of [...this.#slow.keys()]) this.#updateQueuedBytes(session);
     for (const session of this.#open) {
       if (session.ping !== null && ++session.quietChecks >= QUIET_CHECKS_MAX) session.send(STILL_HERE);

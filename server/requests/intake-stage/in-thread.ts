@@ -6,7 +6,7 @@
 import { copyOf } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import { VERIFYING_MAX } from "../../../protocol/base/limits.ts";
-import { costOf } from "../../consensus/queue/client-queue.ts";
+import { requestCost } from "../../consensus/queue/admission.ts";
 import type { SignatureCheck } from "../../consensus/state/contract.ts";
 import type { ClientConnection } from "../../network/base/contract.ts";
 import { FairTasks } from "../fair-tasks.ts";
@@ -54,7 +54,8 @@ export class InThreadStage implements IntakeStage {
     }
     if (!this.#signed.room(connection.account, bytes)) return false;
     const place = this.#order.join(connection, bytes);
-    const cost = costOf(request);
+    // Not `costOf`, which decodes transactions. That work belongs into the account's turn.
+    const cost = requestCost(bytes, request.commands.length);
     this.#order.hold(place, request);
     const signed = { request, envelope, envelopeBytes, place, check: authentication };
     this.#signed.add(connection.account, signed, { cost, bytes });

@@ -4,22 +4,13 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
-import {
-  INTAKE_BYTES_MAX,
-  INTAKE_BYTES_PER_CLIENT_MAX,
-  INTAKE_REQUESTS_MAX,
-  INTAKE_REQUESTS_PER_CLIENT_MAX,
-} from "../../../protocol/base/limits.ts";
 import { packIfCrowded } from "../../../protocol/ordering/packed-request.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ClientConnection } from "../../network/base/contract.ts";
-import { hasRoom, type QueueLimits } from "../queue-limits.ts";
+import { hasRoom, intakeLimits } from "../queue-limits.ts";
 import type { Outcome } from "./contract.ts";
 
-const LIMITS: QueueLimits = {
-  total: { requests: INTAKE_REQUESTS_MAX, bytes: INTAKE_BYTES_MAX },
-  account: { requests: INTAKE_REQUESTS_PER_CLIENT_MAX, bytes: INTAKE_BYTES_PER_CLIENT_MAX },
-};
+const LIMITS = intakeLimits();
 
 export interface QueuedRequest {
   readonly connection: ClientConnection;

@@ -6,10 +6,13 @@
  *    `RESERVE`. So it takes more than 16 other clients to refuse one that has fewer.
  * 2. Watches take only the heap's free room, and beyond that a fixed *allowance*. So they cannot end the replica, and
  *    a client that has filled the room does not lock out the others.
+ * 3. They give room back when keys need it, down to their part of the reserve and the allowance. The client with the
+ *    most loses first.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
 import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
+import type { Filter } from "./filter.ts";
 
 /** Every this many bytes of range keys count as one additional range. */
 const KEY_BYTES_PER_RANGE = 1_024;
@@ -35,22 +38,34 @@ export interface Charge extends WatchSize {
 export interface HeapRoom {
   /** Negative if the room is exceeded. */
   readonly freeBytes: number;
+  /** The part of the room that keys cannot use. */
+  readonly reservedBytes: number;
   readonly allowanceBytes: number;
 }
 
-export function sizeOf(command: Pick<StoreCommandOf<"watch">, "ranges">): WatchSize {
-  let [ranges, heapBytes] = [0, WATCH_HEAP_BYTES];
-  for (const { from, to } of command.ranges) {
-    const keyBytes = from.length + (to?.length ?? 0);
-    ranges += 1 + Math.floor(keyBytes / KEY_BYTES_PER_RANGE);
-    heapBytes += RANGE_HEAP_BYTES + keyBytes;
-  }
-  return { ranges: Math.max(1, ranges), heapBytes };
+export function countRanges(command: Pick<StoreCommandOf<"watch">, "ranges">): number {
+  let ranges = 0;
+  for (const { from, to } of command.ranges)
+    ranges += 1 + Math.floor((from.length + (to?.length ?? 0)) / KEY_BYTES_PER_RANGE);
+  return Math.max(1, ranges);
+}
+
+/** Counts the joined ranges. The heap deducts these bytes from its measure, so too many would hide keys from it. */
+export function heapBytesOf({ ranges }: Pick<Filter, "ranges">): number {
+  let bytes = WATCH_HEAP_BYTES;
+  for (const { from, to } of ranges) bytes += RANGE_HEAP_BYTES + from.length + (to?.length ?? 0);
+  return bytes;
 }
 
 class Tally {
   total = 0;
   readonly #byClient = new Map<Digest, number>();
+
+  get largest(): Digest | null {
+    let largest: Digest | null = null;
+    for (const [client, amount] of this.#byClient) if (largest === null || amount > this.of(largest)) largest = client;
+    return largest;
+  }
 
   of(client: Digest): number {
     return this.#byClient.get(client) ?? 0;
@@ -67,10 +82,17 @@ class Tally {
 export class WatchLimit {
   readonly #ranges = new Tally();
   readonly #allowance = new Tally();
-  #heapBytes = 0;
+  readonly #heapBytes = new Tally();
 
   get heapBytes(): number {
-    return this.#heapBytes;
+    return this.#heapBytes.total;
+  }
+
+  /** The client that must give up watches now (invariant 3), or null. */
+  overdrawn(room?: HeapRoom): Digest | null {
+    const owes =
+      room !== undefined && room.freeBytes < 0 && this.heapBytes - this.#allowance.total > room.reservedBytes;
+    return owes ? this.#heapBytes.largest : null;
   }
 
   /** Null if the watch does not fit. Without `room`, the heap has no limit. */
@@ -97,6 +119,6 @@ export class WatchLimit {
   #count({ client, ranges, heapBytes, allowanceBytes }: Charge, sign: 1 | -1): void {
     this.#ranges.add(client, sign * ranges);
     this.#allowance.add(client, sign * allowanceBytes);
-    this.#heapBytes += sign * heapBytes;
+    this.#heapBytes.add(client, sign * heapBytes);
   }
 }

@@ -13,10 +13,11 @@
  *    reader takes no more memory than the bytes queued for its connection.
  */
 import { bytesOf, type Digest } from "../../../protocol/base/bytes.ts";
-import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { assert, decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { ENTRY_COST, WATCH_CHANGES_MAX, WATCH_RANGES_MAX } from "../../../protocol/base/limits.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import type { Rights } from "../../../protocol/ordering/grants.ts";
 import type { Envelope, Request } from "../../../protocol/ordering/request.ts";
@@ -41,7 +42,7 @@ import type { Asked, Replies } from "../replies.ts";
 import { type Filter, filterOf, type WatchCommand } from "./filter.ts";
 import { type OwnedRange, RangeIndex } from "./range-index.ts";
 import { type Cursor, Reports } from "./reports.ts";
-import { type Charge, type HeapRoom, sizeOf, WatchLimit } from "./watch-limit.ts";
+import { type Charge, countRanges, type HeapRoom, heapBytesOf, WatchLimit } from "./watch-limit.ts";
 
 /**
  * Reports go out in rounds, at most `ANSWERS_MAX` per connection, usually in one write. A round begins after the first
@@ -70,6 +71,7 @@ const ANSWER_WORK = 4;
 const MATCHED_REVISIONS_MAX = 20_000;
 /** Maximum number of watches that start at a future revision. Beyond it, each account may still have one. */
 const AHEAD_MAX = 256;
+const CLOSED_PER_PASS_MAX = 64;
 
 const NOT_PERMITTED: StoreResult = {
   type: "refused",
@@ -134,6 +136,7 @@ export class Watches {
   readonly #replica: WatchedReplica;
   readonly #replies: Pick<Replies, "send">;
   readonly #feeds = new Map<ClientConnection, Feed>();
+  readonly #closed = new WeakSet<ClientConnection>();
   readonly #limit = new WatchLimit();
   readonly #index = new RangeIndex<Watch>();
   readonly #reports: Reports;
@@ -178,6 +181,8 @@ export class Watches {
     const command = watchCommandIn(request, this.#parts.executor.level);
     const history = command && this.#parts.executor.history;
     if (!command || !history) return null;
+    // The request has waited while its connection closed. Nothing would end a watch that begins in the future.
+    if (this.#closed.has(connection)) return "taken";
     const { replier } = envelope;
     if (command.type === "unwatch") {
       this.#remove(this.#feeds.get(connection)?.watches.get(command.sequence));
@@ -190,14 +195,19 @@ export class Watches {
     const isAhead = command.after > this.#seen;
     if (isAhead && !this.#hasRoomAhead(connection.account)) return "NOT_READY";
     const feed = this.#feeds.get(connection) ?? { connection, watches: new Map(), due: new Set(), left: 0, size: 0 };
-    const size = sizeOf(command);
-    if (feed.size + size.ranges > WATCH_RANGES_MAX) {
+    const ranges = countRanges(command);
+    if (feed.size + ranges > WATCH_RANGES_MAX) {
       this.#say(connection, { request, replier }, { position: history.revision, result: TOO_MANY_RANGES });
       return "taken";
     }
-    const charge = this.#limit.take(connection.account, size, this.#replica.heapRoom?.());
+    const filter = filterOf(this.#parts.crypto, command);
+    const charge = this.#limit.take(
+      connection.account,
+      { ranges, heapBytes: heapBytesOf(filter) },
+      this.#replica.heapRoom?.(),
+    );
     if (!charge) return "BUSY";
-    const watch = this.#add(feed, { request, replier, command, charge });
+    const watch = this.#add(feed, { request, replier, after: command.after, filter, charge });
     if (isAhead) this.#ahead.add(watch);
     else this.#wake(watch, command.after);
     this.#replica.schedule();
@@ -208,10 +218,12 @@ export class Watches {
     return this.#ahead.size < AHEAD_MAX || ![...this.#ahead].some(({ feed }) => feed.connection.account === account);
   }
 
-  #add(feed: Feed, options: { request: Request; replier: number; command: WatchCommand; charge: Charge }): Watch {
-    const { request, replier, command, charge } = options;
+  #add(
+    feed: Feed,
+    options: { request: Request; replier: number; after: number; filter: Filter; charge: Charge },
+  ): Watch {
+    const { request, replier, after, filter, charge } = options;
     const { client, session, sequence, kind, digest } = request;
-    const filter = filterOf(this.#parts.crypto, command);
     const ranges: OwnedRange<Watch>[] = [];
     const watch: Watch = {
       feed,
@@ -221,8 +233,8 @@ export class Watches {
       charge,
       ranges,
       missing: [],
-      told: command.after,
-      clean: command.after,
+      told: after,
+      clean: after,
       owed: true,
       answeredUs: 0,
       rights: null,
@@ -254,14 +266,32 @@ export class Watches {
   }
 
   closed(connection: ClientConnection): void {
+    this.#closed.add(connection);
     for (const watch of [...(this.#feeds.get(connection)?.watches.values() ?? [])]) this.#remove(watch);
+  }
+
+  /** Closes connections while keys need the room of their watches. A client then asks for its watches again. */
+  #giveBackRoom(): void {
+    for (let left = CLOSED_PER_PASS_MAX; left > 0; left--) {
+      const account = this.#limit.overdrawn(this.#replica.heapRoom?.());
+      if (account === null) return;
+      let largest: Feed | undefined;
+      for (const feed of this.#feeds.values())
+        if (feed.connection.account === account && feed.size > (largest?.size ?? 0)) largest = feed;
+      assert(largest, "a client that is charged has a watch");
+      this.closed(largest.connection);
+      largest.connection.close(CLOSE_CODES.TOO_MANY_CONNECTIONS, "TOO_MANY_CONNECTIONS");
+    }
+    this.#replica.schedule();
   }
 
   // ---- finding the watches that are due
 
   /** Call once per pass of the event loop, after executing a batch. */
   runPass(): void {
-    if (this.#feeds.size === 0 || !this.#replica.readiness.answersReads) return;
+    if (this.#feeds.size === 0) return;
+    this.#giveBackRoom();
+    if (!this.#replica.readiness.answersReads) return;
     const { history } = this.#parts.executor;
     if (!history) return;
     const pass: Pass = { history, nowUs: this.#parts.clock.nowUs() };

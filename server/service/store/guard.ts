@@ -12,7 +12,7 @@
 import { bytesOf, type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import type { ErrorCode } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
-import { LEASES_MAX, LEASES_PER_CLIENT_MAX } from "../../../protocol/base/limits.ts";
+import { LEASES_MAX, LEASES_PER_CLIENT_MAX, LEASES_PER_READER_MAX } from "../../../protocol/base/limits.ts";
 import { LastEntry } from "../../../protocol/base/memo.ts";
 import { NAME_LENGTH_MAX, partyOf, shownName } from "../../../protocol/governance/names.ts";
 import { historyShare, readerLeasesMax, SHORTENING_SHARE } from "../../../protocol/governance/party-bounds.ts";
@@ -143,6 +143,14 @@ export class Guard implements LeaseAccess {
     this.#requireRoom(party, LEASE_WEIGHT);
     if (party === null) this.#requireNoSuccessor();
     else this.#checkLeaseCount(party);
+    this.#checkReaderLeases();
+  }
+
+  #checkReaderLeases(): void {
+    if (this.#options.level() < SINCE.readerLeases) return;
+    const own = this.#store.usage.ofClient(this.#caller.client)?.leases ?? 0;
+    if (own >= LEASES_PER_READER_MAX && this.#writablePrefixes.length === 0)
+      this.#refuse("REFUSED", `get another lease: without write rights, it may have ${LEASES_PER_READER_MAX}`);
   }
 
   #checkLeaseCount(party: string): void {

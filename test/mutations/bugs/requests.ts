@@ -180,7 +180,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "8: what waits to be judged is bounded per client",
     foundBy: "test/unit/requests/fair-queue.test.ts",
-    file: "server/requests/intake-stage/order.ts",
+    file: "server/requests/queue-limits.ts",
     find: "requests: INTAKE_REQUESTS_PER_CLIENT_MAX",
     replace: "requests: INTAKE_REQUESTS_MAX",
   },

@@ -9,9 +9,10 @@ import {
   publicKeysFrom,
 } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
 import { CLOSE_CODES, encodeAuth, encodeRequestFrame } from "../../../../protocol/gateway/client-frames.ts";
-import { encodeParts, PART_BYTES } from "../../../../protocol/gateway/large-requests.ts";
-import type { ClientSession } from "../../../../server/network/gateway/client-session.ts";
+import { encodeParts, encodeUpload, PART_BYTES } from "../../../../protocol/gateway/large-requests.ts";
+import { type ClientSession, STRANGER_FRAMES_MAX } from "../../../../server/network/gateway/client-session.ts";
 import { ClientSessions, GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
 import { FloodGuard } from "../../../../server/network/gateway/flood-guard.ts";
 import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
@@ -208,6 +209,36 @@ describe("the client gateway", () => {
     expect(flood.every((connection) => connection.closed)).toBe(true);
     expect([polite.closed, parent.closed]).toEqual([false, floods]);
     expect([login(added[0] as Identity, 2).held, login(alice, 2).held]).toEqual([true, floods]);
+  });
+
+  const PARTS = encodeParts(new Uint8Array(64 * PART_BYTES)).slice(0, -1);
+
+  test.each([
+    ["refused requests of 1 MiB", [encodeRequestFrame(new Uint8Array(64), new Uint8Array(1024 * 1024))], 64],
+    ["short refused requests", [encodeRequestFrame(new Uint8Array(64), new Uint8Array(4))], 16_384],
+    ["abandoned uploads of 1 MiB", [...PARTS, encodeUpload({ sequence: 1, frameBytes: 0 })], 64],
+    ["control frames", [encodeSignal("CAN_LARGE_VALUES")], 16_384],
+  ])("closes an account's connections that bring too many %s, before any time has passed", (_, frames, most) => {
+    const roundsOf = (connection: ClientSession, limit = 2 * most): number => {
+      let rounds = 0;
+      for (; !connection.closed && rounds < limit; rounds++) for (const each of frames) connection.received(each, true);
+      return rounds;
+    };
+    const [first, second, third] = added.map((identity) => login(identity, 1)) as ClientSession[];
+    expect(roundsOf(first as ClientSession) / most).toBeCloseTo(1, 1);
+    expect(roundsOf(second as ClientSession)).toBe(1);
+    expect(closed.map(({ code }) => code)).toEqual([CLOSE_CODES.FLOOD, CLOSE_CODES.FLOOD]);
+    expect(roundsOf(login(alice, 1), 10), "the parent is spared").toBe(10);
+    nowMs += 200;
+    expect(roundsOf(third as ClientSession, 10), "the bucket fills again").toBe(10);
+  });
+
+  test("closes a connection that sends many frames without authenticating", () => {
+    const stranger = sessions.open({ remote: "test", queuedBytes: 0, together: null, send: () => true, end: () => {} });
+    for (let left = STRANGER_FRAMES_MAX; left > 0; left--) stranger.received(encodeSignal("PING"), true);
+    expect(stranger.closed).toBe(false);
+    stranger.received(encodeSignal("PING"), true);
+    expect(stranger.closed).toBe(true);
   });
 
   test("closes a connection of the account with the most unread bytes, although another's has more", () => {

@@ -53,7 +53,7 @@ test("watches take the free room of the heap, and beyond that an allowance that 
   const fill = (reader: Reader): number => {
     const before = bench.watches.heldBytes;
     const ask = () => {
-      bench.heapRoom = { freeBytes: 200_000 - bench.watches.heldBytes, allowanceBytes: 40_000 };
+      bench.heapRoom = { freeBytes: 200_000 - bench.watches.heldBytes, reservedBytes: 0, allowanceBytes: 40_000 };
       return bench.receive(reader, watchOf());
     };
     for (let left = 500; left > 0 && ask() === "taken"; ) left--;
@@ -63,6 +63,44 @@ test("watches take the free room of the heap, and beyond that an allowance that 
   expect(readers.map(fill)).toEqual([21, 1, 1, 1, 0]);
   for (const reader of readers) bench.watches.closed(reader);
   expect([bench.watches.heldBytes, fill(readerOf("e"))]).toEqual([0, 21]);
+});
+
+test("when keys need the room, the client with the most watches loses connections, down to the reserved part", () => {
+  const bench = new WatchedStore();
+  let roomBytes = 1_000_000;
+  const { watches } = bench;
+  bench.heapRoom = {
+    get freeBytes() {
+      return roomBytes - watches.heldBytes;
+    },
+    reservedBytes: 100_000,
+    allowanceBytes: 0,
+  };
+  const readers = [..."abbbb"].map(readerOf);
+  for (const reader of readers) for (let left = 30; left > 0; left--) bench.watch(reader);
+  const openWith = (bytes: number): string => {
+    roomBytes = bytes;
+    bench.settle();
+    return readers.map(({ closed }) => (closed ? "-" : "+")).join("");
+  };
+  expect([240_000, 200_000, -50_000].map(openWith)).toEqual(["+++++", "+-+++", "+---+"]);
+});
+
+test("a watch's repeated ranges count as one, so that it cannot hide keys from the heap's measure", () => {
+  const [once, often] = [1, 1_000].map((length) => {
+    const bench = new WatchedStore();
+    bench.watch(readerOf("a"), { ranges: Array.from({ length }, () => prefix("k")) });
+    return bench.watches.heldBytes;
+  });
+  expect(often).toBe(once);
+});
+
+test("a watch whose connection has closed while it waited holds nothing", () => {
+  const bench = new WatchedStore();
+  const reader = readerOf("a");
+  bench.watches.closed(reader);
+  bench.watch(reader, { after: 2 ** 50 });
+  expect([bench.watches.count, bench.watches.heldBytes]).toEqual([0, 0]);
 });
 
 test.each([

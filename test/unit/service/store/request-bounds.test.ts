@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../../../protocol/base/bytes.ts";
 import {
   CLIENT_RECORDS_MAX,
+  LEASES_PER_READER_MAX,
   LIGHT_RECORDS_MAX,
   RANGE_DELETED_BYTES_MAX,
   RANGE_DELETED_KEYS_MAX,
@@ -16,7 +17,7 @@ import { decodeRequest } from "../../../../protocol/ordering/request.ts";
 import { encodeSpaceReport, LOW_MEMORY } from "../../../../protocol/ordering/space-report.ts";
 import type { Member } from "../../../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { LEVEL_10, LEVEL_11 } from "../../../support/levels.ts";
+import { LEVEL_10, LEVEL_11, LEVEL_12 } from "../../../support/levels.ts";
 import { CLUSTER, request } from "../fixtures.ts";
 import { id, only, outcome, resultsIn, revoking, rule, Shared } from "../rules/fixture.ts";
 import { compare, count, deleteRange, get, put, rangeAt, set, txn } from "./fixture.ts";
@@ -327,4 +328,15 @@ describe("while memory is low", () => {
       expect(cluster.executor.heldBytes).toBe(heldBytes);
     },
   );
+});
+
+test.each([
+  [LEVEL_11, [], [`leaseGranted ${LEASES_PER_READER_MAX + 1}`]],
+  [LEVEL_12, [], [`leaseGranted ${LEASES_PER_READER_MAX}`, "REFUSED 1"]],
+  [LEVEL_12, ["a"], [`leaseGranted ${LEASES_PER_READER_MAX + 1}`]],
+])("at level %i, a client that may write %j gets these leases: %j", (level, write, outcomes) => {
+  const cluster = new Shared({ level });
+  cluster.grant("holder", { read: ["a"], write });
+  const grants = copies<StoreCommand>(LEASES_PER_READER_MAX + 1, { type: "grantLease", id: null, seconds: 60 });
+  expect(runsOf(cluster, grants, "holder")).toEqual(outcomes);
 });
