@@ -17,7 +17,7 @@ import { decodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import { identityOf } from "../../unit/service/recorded/identities.ts";
 import type { Input } from "../subject/replica.ts";
 import { administratorOf, idOf, PARTIES } from "./cast.ts";
-import { often } from "./choices.ts";
+import { type Choices, often } from "./choices.ts";
 import { type Cursor, keyMaker, type Maker, numberOf, type World } from "./fields.ts";
 import {
   COMMAND_TYPES,
@@ -195,6 +195,11 @@ export const UNORDERED_ROUTES: readonly Route[] = [
   ...often(3, "governance"),
 ];
 export const ALL_ROUTES: readonly Route[] = [...ORDERED_ROUTES, ...UNORDERED_ROUTES];
+
+/** The type of the commands that `drawPlan` would order with these choices; null for any other plan. */
+export function orderedTypeOf(choices: Choices): CommandType | null {
+  return choices.pick("route", ALL_ROUTES) === "ordered" ? choices.pick("type", LIKELY_TYPES) : null;
+}
 
 export function drawPlan(world: World, routes: readonly Route[] = ALL_ROUTES): Plan {
   const cursor = { n: world.choices.pick("first", [0, 0, 1, 2, 3, 50]), from: "", itemsLeft: 0, bytesLeft: 0 };

@@ -4,9 +4,12 @@
  * its *record*, is mutated on later scenes, and so is its scene. The most promising ordered inputs also run as
  * whole batches and sustained loads (loads.ts).
  */
+import { TXN_COMPARED_KEYS_MAX } from "../../../protocol/base/limits.ts";
 import { type Random, seeded } from "../../simulation/random.ts";
 import { Genome } from "../generator/choices.ts";
-import type { Scale } from "../generator/shape.ts";
+import { orderedTypeOf } from "../generator/plans.ts";
+import { COMMAND_TYPES } from "../generator/schemas.ts";
+import { drawShape, type Scale } from "../generator/shape.ts";
 import { FALSE_CASE, FalseCheckpoints } from "./false-checkpoints.ts";
 import { type Gauge, UNITS_MAX } from "./gauges.ts";
 import { findHottest } from "./hottest.ts";
@@ -33,11 +36,15 @@ const REPEATS = 3;
 const PROBES_UNITS = 60;
 /** The number of inputs of a scene that run in full size, by their projection and at random. */
 const RUNS = { projected: 4, random: 1 } as const;
-/** The number of inputs of a scene that run as loads. */
+/** The number of inputs of a dense scene that run as loads. */
 const LOADED = 3;
 const PROJECTED_UNITS_MAX = 200;
 const FALSE_PER_SCENE = 4;
 const CLASSES_SHOWN = 30;
+const DENSE_EVERY = 4;
+/** The probes of each type of command in a dense scene. */
+const SWEPT = 6;
+const DENSE_ITEM_BYTES_MAX = 16;
 
 const classOf = ({ name, phase }: Measured): string => `${name} (${phase})`;
 const projected = ({ units, share }: Measured): number => units / share;
@@ -48,6 +55,22 @@ function costlyAmong(random: Random, cases: readonly Case[], costOf: (measured: 
   if (cases.length === 0) return null;
   const drawn = [random.pick(cases), random.pick(cases), random.pick(cases)];
   return drawn.reduce((a, b) => (costOf(b.measured) > costOf(a.measured) ? b : a));
+}
+
+/** The ordered ones. A batch is limited by its bytes, so the cost of a byte counts. */
+function densestFirst(cases: readonly Case[]): Case[] {
+  const density = ({ measured }: Case): number => (measured.phases.get("execution") ?? 0) / measured.bytes;
+  return cases.filter((each) => density(each) > 0).sort((a, b) => density(b) - density(a));
+}
+
+/** A scene of many tiny items that its sender may all read. Limits on bytes hide the work of a load in most others. */
+function denseScene(random: Random, scale: Scale): Genome {
+  for (;;) {
+    const genome = Genome.random(random);
+    const { keyBytes, valueBytes, keys, deletedKeys, sender } = drawShape(genome, scale);
+    const isMany = keys - deletedKeys >= Math.min(scale.itemsMax, TXN_COMPARED_KEYS_MAX);
+    if (isMany && keyBytes + valueBytes <= DENSE_ITEM_BYTES_MAX && sender === "alice") return genome;
+  }
 }
 
 function describe(measured: Measured): string {
@@ -112,8 +135,10 @@ class Search {
     const { gauge, scale } = this.#options;
     const random = this.#random;
     const forged = new FalseCheckpoints(this.report);
+    let scenes = 0;
     do {
       if (this.#cases === 0 || random.chance(0.2)) await gauge.calibrate();
+      if (scenes++ % DENSE_EVERY === 0) await this.#sweep();
       const parent = random.chance(0.25) ? this.#promising() : null;
       const stage = await Stage.open(parent?.scene.mutated(random) ?? Genome.random(random), scale, gauge);
       this.report.count("scenes");
@@ -147,9 +172,7 @@ class Search {
       const runs = this.#runs.get(classOf(measured)) ?? 0;
       return Math.min(projected(measured), PROJECTED_UNITS_MAX) / (1 + runs) ** 1.5;
     };
-    // A batch is limited by its bytes, so the cost of a byte counts.
-    const density = ({ measured }: Case): number => (measured.phases.get("execution") ?? 0) / measured.bytes;
-    const loaded = probes.filter((each) => density(each) > 0).sort((a, b) => density(b) - density(a));
+    const loaded = densestFirst(probes);
     const chosen = probes.sort((a, b) => promise(b) - promise(a)).splice(0, RUNS.projected);
     // A projection misses costs that grow faster than the input, and those of later steps.
     for (let left = Math.min(RUNS.random, probes.length); left > 0; left--) chosen.push(this.#random.pick(probes));
@@ -157,8 +180,29 @@ class Search {
       this.#runs.set(classOf(measured), (this.#runs.get(classOf(measured)) ?? 0) + 1);
       await this.#judge(stage, input, await stage.runLargest(input, measured));
     }
-    for (const { input } of loaded.slice(0, LOADED - 1)) await this.#judgeLoads(stage, input);
-    if (loaded.length > 0) await this.#judgeLoads(stage, this.#random.pick(loaded).input);
+    const tried = loaded.length > 0 ? [loaded[0] as Case, this.#random.pick(loaded)] : [];
+    for (const { input } of tried) await this.#judgeLoads(stage, input);
+  }
+
+  /** Probes every type of command on a dense scene, since random inputs rarely hit the few that multiply. */
+  async #sweep(): Promise<void> {
+    const { gauge, scale } = this.#options;
+    const stage = await Stage.open(denseScene(this.#random, scale), scale, gauge);
+    try {
+      const best: Case[] = [];
+      for (const type of COMMAND_TYPES) {
+        const probes: Case[] = [];
+        while (probes.length < SWEPT) {
+          const input = Genome.random(this.#random);
+          if (orderedTypeOf(input) === type)
+            probes.push({ scene: stage.genome, input, measured: await stage.probe(input) });
+        }
+        best.push(...densestFirst(probes).slice(0, 1));
+      }
+      for (const { input } of densestFirst(best).slice(0, LOADED)) await this.#judgeLoads(stage, input);
+    } finally {
+      await stage.close();
+    }
   }
 
   async #judgeLoads(stage: Stage, input: Genome): Promise<void> {
