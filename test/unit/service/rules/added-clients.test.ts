@@ -2,6 +2,7 @@
 /** docs/internals/rules.md, "Parties" and "A party's own clients". */
 import { expect, test } from "vitest";
 import { bytesOf, EMPTY } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST, SINCE } from "../../../../protocol/base/levels.ts";
 import { PARTY_NAMES_MAX } from "../../../../protocol/base/limits.ts";
 import { encodeRevocation } from "../../../../protocol/ordering/grants.ts";
 import { get, put } from "../store/fixture.ts";
@@ -12,8 +13,7 @@ const DONE = "clientChanged";
 const APP = "alice/app";
 const WHOAMI = { type: "whoami" } as const;
 
-function withApp(): Shared {
-  const cluster = new Shared();
+function withApp(cluster = new Shared()): Shared {
   expect(cluster.tries("alice", adding("alice", APP, only("a/", "b/")))).toEqual([DONE]);
   cluster.restart();
   return cluster;
@@ -127,12 +127,21 @@ test("a party cannot add a client (addClient) once it has 4,096 named client key
   expect(cluster.tries("alice", adding("alice", "alice/1"), adding("alice", "alice/2"))).toEqual([DONE, "REFUSED"]);
 });
 
-test("a party's clients share one work limit per batch, and get BUSY beyond it while other parties are served", () => {
-  const cluster = withApp();
-  const flood = (client: string) => cluster.requestBy(client, ...Array.from({ length: 600 }, () => WHOAMI));
-  const replies = cluster.batch([flood("alice"), cluster.requestBy(APP, WHOAMI), cluster.requestBy("bob", WHOAMI)]);
-  expect(replies.map((reply) => resultsIn(reply).map(outcome).at(-1))).toEqual(["BUSY", "BUSY", "whoami"]);
-});
+test.each([
+  { level: SINCE.requestBounds, beyond: "BUSY" },
+  { level: LEVEL_NEWEST, beyond: "deferred" },
+])(
+  "a party's clients share one work limit per batch while other parties are served: $beyond at level $level",
+  ({ level, beyond }) => {
+    const cluster = withApp(new Shared({ level }));
+    const flood = (client: string) => cluster.requestBy(client, ...Array.from({ length: 600 }, () => WHOAMI));
+    const replies = cluster.batch([flood("alice"), cluster.requestBy(APP, WHOAMI), cluster.requestBy("bob", WHOAMI)]);
+    const outcomes = replies.map((reply) =>
+      reply.status === "BUSY" ? "deferred" : resultsIn(reply).map(outcome).at(-1),
+    );
+    expect(outcomes).toEqual(["BUSY", beyond, "whoami"]);
+  },
+);
 
 test("whoami shows a client's effective rights, and lists a party's clients only to that party's main client", () => {
   const cluster = withApp();
