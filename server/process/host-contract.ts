@@ -88,6 +88,8 @@ export interface HostParts {
   readonly observer: DriverObserver;
   /** What the disk lacks for a replica to resume after it was full. */
   readonly diskShortage: () => Promise<DiskShortage | null>;
+  /** Default: unlimited. */
+  readonly diskFreeBytes?: () => Promise<number>;
   readonly probeDisk: () => Promise<void>;
   /** Installs the state with which the cluster begins, if necessary. See `foundOrigin` for the results. */
   readonly found?: (storage: Storage) => Promise<"ready" | "installed" | "gone">;

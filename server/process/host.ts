@@ -47,6 +47,7 @@ const UNFOUNDED =
   "the charter.json or data/snapshot that this cluster was created from is missing or damaged here; wait until the other members have executed something and can send the state, or copy the file from one of them and restart";
 /** The pause between attempts to fetch a checkpoint that may not exist yet. */
 const UNFOUNDED_PAUSE_US = 5_000_000;
+const PATIENCE_KEPT_US = 600_000_000;
 
 type Next =
   | { readonly type: "transfer" }
@@ -68,6 +69,7 @@ export class Host implements HostView {
    */
   #transfersWithoutCheckpoint = 0;
   #patience = new Patience();
+  #returnedToLogUs = Number.NEGATIVE_INFINITY;
   /** True if the cluster's initial state is not available locally and must be fetched from other replicas. */
   #unfounded = false;
   /** The log after a state that was just installed, until the directory is open again. */
@@ -353,12 +355,12 @@ export class Host implements HostView {
         return storage?.close();
       case "installed":
         this.#tail = why.tail ?? null;
-        this.#patience = new Patience();
         // `install` has already closed the directory.
         this.#parts.garbage?.collect();
         return;
       case "needless":
         this.#transfersWithoutCheckpoint++;
+        this.#returnedToLogUs = this.#parts.clock.nowUs();
         await closeFailed(storage);
         // The others have no checkpoint yet. Asking without a pause would flood their logs.
         if (this.#unfounded) await this.#interruption.pause(UNFOUNDED_PAUSE_US);
@@ -404,6 +406,12 @@ export class Host implements HostView {
     }
   }
 
+  /** A transfer keeps the limits of one that has just returned to the log. After longer, the log has done its job. */
+  #patienceNow(): Patience {
+    if (this.#parts.clock.nowUs() - this.#returnedToLogUs > PATIENCE_KEPT_US) this.#patience = new Patience();
+    return this.#patience;
+  }
+
   async #waitForSpace(error: unknown): Promise<void> {
     const { logger } = this.#parts;
     this.#stage = { type: "full" };
@@ -425,7 +433,7 @@ export class Host implements HostView {
         storage,
         peers: this.#peersOf(this.#views.chain.newest),
         transfersWithoutCheckpoint: this.#transfersWithoutCheckpoint,
-        patience: this.#patience,
+        patience: this.#patienceNow(),
         interrupted,
         running: (transfer, links) => this.#runs({ type: "transfer", transfer, storage, links }),
         viewsGrew: () => this.#interruption.now(),

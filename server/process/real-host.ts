@@ -1,5 +1,5 @@
 /** Gives the host (host.ts) the real disk, network, clock and threads. */
-import { type DiskShortage, diskSpace, shortageOf } from "../../platform/disk-space.ts";
+import { type DiskShortage, diskSpace, shortageOf, usableBytes } from "../../platform/disk-space.ts";
 import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { voteEvidenceText } from "../../protocol/proofs/vote-evidence.ts";
@@ -98,6 +98,7 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
     ),
     incarnated: (_, executor) => logNames.use(executor.governed.names, host.views),
     diskShortage: () => diskShortage(dataDir),
+    diskFreeBytes: () => diskSpace(dataDir).then(usableBytes, () => 0),
     probeDisk: () => disk.probe(),
     heap,
     garbage: new GcTrigger(),

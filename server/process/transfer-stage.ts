@@ -68,6 +68,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
   const { view } = peers;
   const cluster: Cluster = { ...parts.cluster, view };
   const memory = await memoryOf({ crypto, cluster, storage });
+  const diskFreeBytes = await parts.diskFreeBytes?.();
   let links: Links | null = null;
   let flushing = false;
   const send = (to: ReplicaId, message: Message): void => {
@@ -93,6 +94,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     bandwidthMbitMin: parts.options.bandwidthMbitMin,
     rendezvousBytesMin: parts.rendezvousBytesMin,
     patience: options.patience,
+    diskFreeBytes,
     garbage,
     fits: heap?.require,
     clock,

@@ -366,6 +366,8 @@ export class Attempt {
     }
     // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
     if (!this.#needsLog && !other?.confirmable && this.#stalledUs < ROOT_STALL_US) return null;
+    // The others may be waiting for a leader change, in which a replica takes no part during a transfer.
+    if (isLast && donors.optional) return { type: "needless" };
     if (isLast) donors.patience.allFailed();
     // Even a donor that failed before is better: this one may have made up its instance.
     if (!other) this.progressed();

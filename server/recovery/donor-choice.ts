@@ -42,8 +42,9 @@ export interface DonorQuestion {
   readonly leader?: ReplicaId;
   /** Earlier donors, the latest last. Each is chosen again only after all others. */
   readonly tried: ReadonlySet<ReplicaId>;
-  /** Widens `sizeBound`. */
+  /** Widens `sizeBound`, but only up to half of `diskFreeBytes`, so that a faulty donor cannot fill the disk. */
   readonly sizeTimes?: number;
+  readonly diskFreeBytes?: number | undefined;
   /** Donors whose checkpoints may have ended an earlier process. They come after the others, in this order. */
   readonly suspects?: readonly ReplicaId[];
 }
@@ -89,7 +90,7 @@ export function closestCheckpoint(
 }
 
 export function chooseDonor(question: DonorQuestion): DonorChoice | null {
-  const { view, self, offers, position, sizeTimes = 1 } = question;
+  const { view, self, offers, position, sizeTimes = 1, diskFreeBytes = Number.POSITIVE_INFINITY } = question;
   const others = view.members.map((member) => member.id).filter((id) => id !== self && offers.has(id));
   const claims = others.flatMap((id) => {
     const bytes = (offers.get(id)?.checkpoints ?? []).map((header) => header.bytes);
@@ -98,10 +99,11 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
   const bound = sizeBound(view, claims);
   // With fewer than W claims, all of them may be inflated, so no size is safe to fetch yet.
   if (bound === null) return null;
+  const bytesMax = Math.max(bound, Math.min(sizeTimes * bound, diskFreeBytes / 2));
   let best: (DonorChoice & { readonly rank: readonly number[] }) | null = null;
   for (const donor of others) {
     for (const header of offers.get(donor)?.checkpoints ?? []) {
-      if (header.instance <= position || header.bytes > sizeTimes * bound || header.chunks > CHUNKS_MAX) continue;
+      if (header.instance <= position || header.bytes > bytesMax || header.chunks > CHUNKS_MAX) continue;
       // Without the log above it, a checkpoint can neither be compared with later roots nor be brought up to date.
       if (question.excluded(donor, header) || !logReachable(question, header.instance)) continue;
       const fresh = -[...question.tried].indexOf(donor);

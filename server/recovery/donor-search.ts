@@ -41,6 +41,7 @@ export interface DonorSearchOptions {
   readonly patience: Patience;
   readonly nowUs: () => number;
   readonly rendezvousBytesMin?: number | undefined;
+  readonly diskFreeBytes?: number | undefined;
   readonly holdsChunks: () => boolean;
   /** False if the member is known not to serve the log from `from` on. */
   readonly servesLog: (member: ReplicaId, from: number) => boolean;
@@ -161,6 +162,11 @@ export class DonorSearch {
     return this.#searchedUs >= OPTIONAL_US || nothingNewer;
   }
 
+  /** False if the journal begins above the current state, so that only a checkpoint can close the gap. */
+  get optional(): boolean {
+    return this.#optional;
+  }
+
   /** True if a member offers the whole log above the current state. */
   get logMayDo(): boolean {
     const next = this.#position + 1;
@@ -176,10 +182,13 @@ export class DonorSearch {
     return this.#choose(donor);
   }
 
-  /** True if every other donor has had an attempt. */
+  /**
+   * True if every other donor has had an attempt. A second attempt shows that too, whatever is offered now: a faulty
+   * member could offer a checkpoint only while it cannot be chosen.
+   */
   isLast(donor: ReplicaId): boolean {
     const other = this.other(donor);
-    return other === null || this.#tried.has(other.donor);
+    return other === null || this.#tried.has(other.donor) || this.#tried.has(donor);
   }
 
   /** Moves the donor behind all others. */
@@ -222,6 +231,7 @@ export class DonorSearch {
         (this.#gone.get(member)?.has(rootOf(crypto, genesis, header)) ?? false),
       leader: this.#leader,
       tried: this.#tried,
+      diskFreeBytes: this.#options.diskFreeBytes,
       sizeTimes: this.patience.sizeTimes,
       suspects: this.#suspects,
     });

@@ -14,8 +14,6 @@ const INVESTED_SHARE = 1 / 4;
 export const LOG_SILENCE_TIMES = 2;
 /** Another donor is tried after this many periods in which data trickles in that only faulty members may have. */
 export const TRICKLE_PERIODS = 12;
-/** Limits the disk space that a faulty donor can fill while too few correct members are reachable. */
-const SIZE_TIMES_MAX = 16;
 
 /** `investedUs` is the time that the present donor's chunks have taken. */
 export class Patience {
@@ -44,7 +42,7 @@ export class Patience {
 
   /** The one donor that can be confirmed may look too large, because the last batch has shrunk the others' states. */
   allFailed(): void {
-    this.sizeTimes = Math.min(2 * this.sizeTimes, SIZE_TIMES_MAX);
+    this.sizeTimes *= 4;
   }
 
   dropped(donor: ReplicaId): void {

@@ -52,6 +52,7 @@ export interface StateTransferOptions {
   readonly rendezvousBytesMin?: number | undefined;
   /** The limits that earlier transfers have reached. */
   readonly patience?: Patience | undefined;
+  readonly diskFreeBytes?: number | undefined;
   readonly logBufferBytesMax?: number;
   readonly debug?: DebugLog;
 }
@@ -97,6 +98,7 @@ export class StateTransfer {
       offers: this.#offers,
       patience: options.patience ?? new Patience(),
       nowUs: () => this.#nowUs,
+      diskFreeBytes: options.diskFreeBytes,
       rendezvousBytesMin: options.rendezvousBytesMin,
       holdsChunks: () => this.#held.size > 0,
       servesLog: (member, from) => this.#logFetch.serves(member, from),

@@ -113,7 +113,7 @@ export class Trial {
     this.#turns.get(from)?.timeout.onProgress(progress);
   }
 
-  /** An empty answer does not end the turn: a member with a fetched state must first fetch its last batch. */
+  /** An empty answer does not end the turn: a member with a fetched state may still get its last batch. */
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): void {
     const turn = this.#turns.get(from);
     if (turn?.instance !== message.from || message.batches.length === 0) return;

@@ -46,6 +46,7 @@ export interface TransferParts {
   readonly bandwidthMbitMin: number;
   readonly rendezvousBytesMin?: number | undefined;
   readonly patience?: Patience | undefined;
+  readonly diskFreeBytes?: number | undefined;
   readonly garbage?: StagingOptions["garbage"];
   readonly clock: Clock;
   readonly verifier: Verifier;
@@ -81,7 +82,8 @@ export class Transfer {
 
   constructor(parts: TransferParts) {
     this.#parts = parts;
-    const { cluster, views, self, crypto, clock, bandwidthMbitMin, rendezvousBytesMin, patience } = parts;
+    const { cluster, views, self, crypto, clock, bandwidthMbitMin, rendezvousBytesMin, patience, diskFreeBytes } =
+      parts;
     const { genesis } = views.chain;
     const viewAt = (instance: number): View => views.chain.at(instance);
     this.#pure = new StateTransfer({
@@ -94,6 +96,7 @@ export class Transfer {
       bandwidthMbitMin,
       rendezvousBytesMin,
       patience,
+      diskFreeBytes,
     });
     this.#staging = new Staging(parts);
     this.#startedMs = clock.wallMs();

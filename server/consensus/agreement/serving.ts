@@ -27,6 +27,8 @@ export class Serving {
   readonly #synchronization: Synchronization;
   readonly #offeredUs = new Map<ReplicaId, number>();
   readonly #served = new Map<ReplicaId, { readonly digest: Digest; readonly atUs: number }>();
+  /** How many of each member's requests for the last batch of a fetched state have got no answer. */
+  readonly #unanswered = new Map<ReplicaId, number>();
 
   constructor(
     context: AgreementContext,
@@ -87,7 +89,9 @@ export class Serving {
   }
 
   /**
-   * Serves the last batch of a fetched state, as for a trial. False if it must be fetched first; the peer asks again.
+   * Serves the last batch of a fetched state, or fetches it for the peer's next request. False if the peer should be
+   * told that the log lacks it. That waits until every member was asked, because it can send the peer into a transfer,
+   * and a stalled cluster needs the peer's vote.
    */
   #serveFetched(to: ReplicaId): boolean {
     const { chain, place } = this.#ordering;
@@ -98,7 +102,9 @@ export class Serving {
     if (!lastFetched) {
       const members = view.members.map(({ id }) => id);
       chain.fetchBatch(instance, digest, members);
-      return false;
+      const unanswered = (this.#unanswered.get(to) ?? 0) + 1;
+      this.#unanswered.set(to, unanswered);
+      return unanswered <= view.n;
     }
     const { bytes, previous } = lastFetched;
     if (this.#mayServe(to, digest, bytes.length))

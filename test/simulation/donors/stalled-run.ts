@@ -130,12 +130,11 @@ export class StalledRun {
     if (this.#isSilent) return [];
     const isLate = "instance" in message && (message.instance > last || (message.regency > 0 && Number.isFinite(last)));
     if (VOTES.includes(message.type) && isLate) return [];
-    const tellsDecision =
-      (message.type === "ACCEPT" && message.instance === last) ||
-      (message.type === "STATUS" && message.decided >= last);
     const isBehind = ![...this.#ahead, ...this.#victims].some((each) => each.self === to);
-    if (tellsDecision && isBehind) return [];
-    return this.#liars.get(self)?.rewrite(outgoing) ?? [outgoing];
+    const tellsDecision = ({ message: told }: Outgoing): boolean =>
+      (told.type === "ACCEPT" && told.instance === last) || (told.type === "STATUS" && told.decided === last);
+    const sent = this.#liars.get(self)?.rewrite(outgoing) ?? [outgoing];
+    return isBehind ? sent.filter((each) => !tellsDecision(each)) : sent;
   }
 
   #sleep(seconds: number): Promise<void> {

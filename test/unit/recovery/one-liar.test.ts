@@ -108,12 +108,47 @@ it("each return to the log makes the next transfer wait longer for roots", () =>
   expect([fallsBack().length, fallsBack().length]).toEqual([1, 0]);
 });
 
-it("the only confirmable checkpoint is fetched in the end, although the last batch has shrunk the other state", () => {
-  const bytes = 30 * 1024 * 1024;
-  const lie = lying("OFFER", (offer) => ({ ...offer, checkpoints: offer.checkpoints.map((c) => ({ ...c, bytes })) }));
-  const { run } = stalled([{ ...OLDER, lie }, NEWER, { down: true }]);
-  expect(run.until(100).donors).toEqual([1]);
-  expect(run.until(200).donors.slice(0, 2)).toEqual([1, 0]);
+const GIB = 2 ** 30;
+const HUGE: Setup = {
+  ...OLDER,
+  lie: lying("OFFER", (offer) => ({ ...offer, checkpoints: offer.checkpoints.map((c) => ({ ...c, bytes: GIB })) })),
+};
+
+it.each([
+  ["is fetched in the end", 2 * GIB, [1, 0]],
+  ["is not fetched if it would take most of the disk", 1.5 * GIB, [1]],
+])("a checkpoint from before a batch that has shrunk the other state %s", (_, diskFreeBytes, donors) => {
+  const { run } = stalled([HUGE, NEWER, { down: true }], { diskFreeBytes });
+  expect(run.until(200).donors).toEqual([1]);
+  expect(run.until(60).donors.slice(0, 2)).toEqual(donors);
+});
+
+const madeUp = (instance: number) => {
+  const digest = "x".repeat(32);
+  return { instance, digest, timestampMs: 0, chunks: 1, bytes: 1, manifest: digest };
+};
+
+it("a replica whose transfer nobody can confirm returns to the leader change, although nobody offers the log", () => {
+  const useless = liar(() => ({ logFirst: 0, checkpoints: [madeUp(1)] }));
+  const { run } = stalled([{ down: true }, { ...NEWER, logFirst: 0 }, useless], { optional: true, position: AT });
+  expect(run.until(70).of("needless")).toHaveLength(1);
+  expect(run.donors).toEqual([1]);
+});
+
+it("a checkpoint that is offered only while it cannot be chosen does not count as an untried donor for ever", () => {
+  const phantom = (): MessageOf<"OFFER">["checkpoints"] => [madeUp(run.transfer.state.donor === null ? 0 : AT)];
+  const setups = [{ down: true }, { ...NEWER, logFirst: 0 }, liar(() => ({ logFirst: 0, checkpoints: phantom() }))];
+  const { run, peers } = stalled(setups, { optional: true });
+  const input = run.input.bind(run);
+  run.input = (given) => {
+    // It withdraws the checkpoint just before each search.
+    const offer =
+      given.type === "discarded" && peers[2]?.answer({ type: "FETCH_OFFER", view: 0, regency: 0, rootsFrom: 0 });
+    if (offer) input({ type: "message", from: 2, message: offer });
+    input(given);
+  };
+  expect(run.until(200).of("needless")).toHaveLength(1);
+  expect(run.donors).toEqual([1, 1]);
 });
 
 it("a member that withdraws each root before the state gets there cannot lead it past the others' roots", () => {

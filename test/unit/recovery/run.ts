@@ -29,6 +29,7 @@ export interface RunOptions {
   readonly beyond?: ReadonlySet<number>;
   readonly suspects?: readonly number[];
   readonly patience?: Patience;
+  readonly diskFreeBytes?: number;
   /** No peer sends a STATUS. */
   readonly withoutStatus?: boolean;
 }
@@ -57,6 +58,7 @@ export class Run {
       self,
       crypto,
       patience: options.patience,
+      diskFreeBytes: options.diskFreeBytes,
       ...bound,
     });
     const { optional = false, position = 0, suspects = [] } = options;

@@ -84,3 +84,17 @@ it("a replica with a fetched state gets its last batch from a member that has on
   }
   expect(served()[0]).toEqual(cores.replica(1).disk.instances.get(1)?.batch);
 });
+
+it("a replica with a fetched state says that it lacks its last batch only after it has asked all members", () => {
+  const { cores } = stalled("bft", 2);
+  cores.drops = () => true;
+  const answers = [1, 2, 3, 4, 5].map(() => {
+    cores.run(1_000);
+    const message = { type: "FETCH_HISTORY", view: 0, regency: 0, from: 1, to: 1 } as const;
+    const effects = cores.core(2).step({ type: "message", from: 3, message });
+    return effects.flatMap((effect) =>
+      effect.type === "send" ? effect.to : effect.type === "serveHistory" ? "lacks" : [],
+    );
+  });
+  expect(answers.flat()).toEqual([0, 1, 3, 0, 1, "lacks"]);
+});
