@@ -158,7 +158,8 @@ export class DonorSearch {
     if (!this.#optional || !this.#offersAreIn() || this.#choose()) return false;
     const { offers, view } = this.#options;
     // With this replica, the answers must make up n-f members. Then a correct one shows the newest decision.
-    const nothingNewer = offers.all.size + 1 >= view.reachable && offers.target <= this.#position;
+    const nothingNewer =
+      offers.all.size >= Math.max(view.weakQuorum, view.reachable - 1) && offers.target <= this.#position;
     return this.#searchedUs >= OPTIONAL_US || nothingNewer;
   }
 
