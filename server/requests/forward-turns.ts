@@ -24,7 +24,7 @@ export class ForwardTurns {
     const account = { requests: INTAKE_REQUESTS_MAX / peers, bytes: FORWARDED_BYTES_RESERVE / peers };
     const limits: QueueLimits = { account, total: { requests: Infinity, bytes: Infinity } };
     this.#replica = replica;
-    this.#turns = new Turns({ clock, limits: () => limits, replica });
+    this.#turns = new Turns({ clock, limits: () => limits, replica, isBusy: () => true });
   }
 
   /** Drops the message if too many of this member wait. A correct member forwards the request again. */

@@ -62,6 +62,8 @@ const SMALL_REQUEST_BYTES = 1_024;
 /** A request with more commands is screened only if the queue has room for it. */
 const SCREENED_COMMANDS_MAX = 64;
 
+const NO_ACCOUNT: Digest = "";
+
 const NO_ROOM = "the queue has no room for this client";
 const DRAINING = "this replica is shutting down";
 
@@ -94,7 +96,9 @@ export class Intake {
     this.#reads = answering.reads;
     this.bodies = new Bodies(parts.clock);
     const limits = () => intakeLimits(parts.heap);
-    this.#turns = new Turns({ clock: parts.clock, limits, replica });
+    // The sender's own requests count too, because the leader is blamed if they are late.
+    const isBusy = (): boolean => replica.core.servesOthersThan(NO_ACCOUNT);
+    this.#turns = new Turns({ clock: parts.clock, limits, replica, isBusy });
     this.grants = new UploadGrants({
       nowUs: () => parts.clock.nowUs(),
       leads: () => replica.core.leads,

@@ -6,12 +6,12 @@
  * 1. Between two passes of the event loop, tasks take `PASS_US` together, plus the last one.
  * 2. Further tasks wait. Senders are served round-robin by the time that they use, and each one's tasks in order.
  * 3. After a task that took longer than `PASS_US`, its sender pauses. A write needs several passes, and would otherwise
- *    wait for such a task in each of them.
+ *    wait for such a task in each of them. The pause holds only while it can help somebody else.
  * 4. A small task of a sender with nothing waiting always has room, and goes first in half of each pass. A round of
  *    dozens of costly tasks takes seconds.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { RESULTS_PACE } from "../../protocol/base/limits.ts";
+import { DEBT_MS_MAX, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import { requestCost } from "../consensus/queue/admission.ts";
 import type { Clock } from "../ports/clock.ts";
 import { FairTasks } from "./fair-tasks.ts";
@@ -43,6 +43,14 @@ interface Options {
   readonly clock: Pick<Clock, "nowUs">;
   readonly limits: () => QueueLimits;
   readonly replica: Scheduling;
+  /** Whether work outside these turns may need the next passes. */
+  readonly isBusy: () => boolean;
+}
+
+interface Pause {
+  readonly untilUs: number;
+  /** Another sender has had a task just before the long one, or since. */
+  isContended: boolean;
 }
 
 export class Turns {
@@ -50,14 +58,15 @@ export class Turns {
   readonly #waiting: FairTasks<Turn>;
   /** The tasks of invariant 4, by sender. */
   readonly #first = new Map<Digest, Turn>();
-  readonly #pausedUntilUs = new Map<Digest, number>();
+  readonly #pauses = new Map<Digest, Pause>();
   #leftUs = PASS_US;
+  #lastSender: Digest | null = null;
 
   constructor(options: Options) {
     this.#options = options;
     this.#waiting = new FairTasks({
       limits: options.limits,
-      pauseEndUs: (sender) => (this.#first.has(sender) ? 0 : (this.#pausedUntilUs.get(sender) ?? null)),
+      pauseEndUs: (sender) => (this.#first.has(sender) ? 0 : this.#pauseEndUs(sender)),
     });
   }
 
@@ -67,7 +76,12 @@ export class Turns {
 
   /** Whether the sender's task would run at once. */
   isOpen(sender: Digest): boolean {
-    return this.#leftUs > 0 && this.size === 0 && !this.#pausedUntilUs.has(sender);
+    return this.#leftUs > 0 && this.size === 0 && !this.#pauses.has(sender);
+  }
+
+  #pauseEndUs(sender: Digest): number | null {
+    const pause = this.#pauses.get(sender);
+    return pause && (pause.isContended || this.#options.isBusy()) ? pause.untilUs : null;
   }
 
   hasRoom(sender: Digest, bytes: number): boolean {
@@ -76,7 +90,7 @@ export class Turns {
 
   #goesFirst(sender: Digest, bytes: number): boolean {
     if (bytes > SMALL_BYTES_MAX) return false;
-    return !this.#first.has(sender) && !this.#waiting.has(sender) && !this.#pausedUntilUs.has(sender);
+    return !this.#first.has(sender) && !this.#waiting.has(sender) && !this.#pauses.has(sender);
   }
 
   /** The caller checks `hasRoom`, at the latest when the request arrives. */
@@ -95,8 +109,7 @@ export class Turns {
   runPass(): void {
     const { clock, replica } = this.#options;
     this.#leftUs = PASS_US;
-    for (const [sender, untilUs] of this.#pausedUntilUs)
-      if (untilUs <= clock.nowUs()) this.#pausedUntilUs.delete(sender);
+    for (const [sender, { untilUs }] of this.#pauses) if (untilUs <= clock.nowUs()) this.#pauses.delete(sender);
     if (this.size === 0) return;
     for (const [sender, turn] of this.#first) {
       if (this.#leftUs <= (this.#waiting.size > 0 ? PASS_US / 2 : 0)) break;
@@ -120,7 +133,11 @@ export class Turns {
     const tookUs = clock.nowUs() - sinceUs;
     this.#leftUs -= tookUs + REQUEST_US + turn.bytes / BYTES_PER_US;
     const overrunUs = Math.min(tookUs, turn.bytes * US_PER_BYTE_MAX) - PASS_US;
-    if (overrunUs > 0) this.#pausedUntilUs.set(turn.sender, sinceUs + tookUs + PAUSE_TIMES * overrunUs);
+    const untilUs = sinceUs + tookUs + Math.min(PAUSE_TIMES * overrunUs, DEBT_MS_MAX * 1_000);
+    const followsOther = this.#lastSender !== null && this.#lastSender !== turn.sender;
+    this.#lastSender = turn.sender;
+    for (const [sender, pause] of this.#pauses) pause.isContended ||= sender !== turn.sender;
+    if (overrunUs > 0) this.#pauses.set(turn.sender, { untilUs, isContended: followsOther });
     return tookUs;
   }
 }

@@ -27,6 +27,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "if (false)",
   },
   {
+    name: "pause-ignores-the-ordering",
+    breaks: "availability",
+    rule: "8: a client's pause holds while requests are being ordered",
+    foundBy: TURNS,
+    file: "server/requests/turns.ts",
+    find: "pause.isContended || this.#options.isBusy()",
+    replace: "pause.isContended",
+  },
+  {
     name: "light-request-waits-for-a-round",
     breaks: "availability",
     rule: "8: a sender's only small request goes first",

@@ -1,7 +1,7 @@
 /** The work on requests that are not admitted yet (protocol section 8, "Before admission"). */
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
-import { INTAKE_REQUESTS_MAX } from "../../../protocol/base/limits.ts";
+import { DEBT_MS_MAX, INTAKE_REQUESTS_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import type { Request, RequestKind } from "../../../protocol/ordering/request.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
@@ -30,12 +30,15 @@ class Bench {
   nowUs = 0;
   wakeUs = Number.POSITIVE_INFINITY;
   heavyDone = 0;
+  isOrdering = false;
   readonly admitted: Request[] = [];
   readonly verifying: (() => void)[] = [];
   readonly core = { behind: false };
   readonly intake: BuiltIntake;
+  readonly #heavy: Uint8Array[];
 
-  constructor(heavyUs: number) {
+  constructor(heavyUs: number, heavy = HEAVY) {
+    this.#heavy = heavy;
     const work = ({ bytes }: Request): boolean => {
       if (bytes.length < 1_000) return false;
       this.nowUs += heavyUs;
@@ -58,7 +61,7 @@ class Bench {
       },
       {
         authenticity: new Authenticity({ crypto: nodeCrypto, cluster, self: SELF, identity, known: EVERYBODY_KNOWN }),
-        core: Object.assign(this.core, { leads: false, servesOthersThan: () => false, queue: EMPTY_QUEUE }),
+        core: Object.assign(this.core, { leads: false, servesOthersThan: () => this.isOrdering, queue: EMPTY_QUEUE }),
         // Stands for any work on a read that its cost does not show.
         notary: { answer: (request) => (work(request) ? { result: EMPTY, revision: 0, cost: 0 } : null) },
         input: ({ request }) => this.admitted.push(request),
@@ -69,7 +72,7 @@ class Bench {
 
   send(from: Sender, options: { heavy?: boolean; signed?: boolean; kind?: RequestKind; spoil?: "mac" } = {}): void {
     const { heavy = false, kind = "ordered", ...rest } = options;
-    const fields = { kind, ...(heavy && { commands: HEAVY }) };
+    const fields = { kind, ...(heavy && { commands: this.#heavy }) };
     const { envelope, request } = from.signer.send({ keys: true, fields, ...rest });
     this.intake.receive(from, envelope, request);
   }
@@ -114,13 +117,33 @@ test("after a request that took longer than a pass, its client pauses, and is th
   const bench = new Bench(4 * PASS_US);
   const flooder = new Sender("flooder");
   bench.send(flooder, { heavy: true });
-  bench.pass();
   bench.send(flooder, { heavy: true });
   bench.send(new Sender("writer"));
   expect([bench.pass(), bench.pass(), bench.admitted.length, bench.heavyDone]).toEqual([0, 0, 1, 1]);
   bench.nowUs = bench.wakeUs;
   bench.pass();
   expect(bench.heavyDone).toBe(2);
+});
+
+test("a lone client pauses only while requests are being ordered", () => {
+  const bench = new Bench(4 * PASS_US);
+  const lone = new Sender("lone");
+  for (let left = 3; left > 0; left--) bench.send(lone, { heavy: true });
+  expect(bench.pass()).toBe(4 * PASS_US);
+  bench.isOrdering = true;
+  expect(bench.pass()).toBe(0);
+  bench.isOrdering = false;
+  expect(bench.pass()).toBe(4 * PASS_US);
+});
+
+test("a process that stood still during a request makes its client pause no longer than a debt", () => {
+  const bench = new Bench(60_000_000, [new Uint8Array(1_000_000)]);
+  const writer = new Sender("writer");
+  bench.isOrdering = true;
+  bench.send(writer, { heavy: true });
+  bench.send(writer);
+  bench.pass();
+  expect(bench.wakeUs - bench.nowUs).toBe(DEBT_MS_MAX * 1_000);
 });
 
 test("an added client whose waiting requests have used up their room does not keep its parent out", () => {
