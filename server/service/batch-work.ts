@@ -42,29 +42,24 @@ export interface FoundWork {
 /** Create one for each batch. */
 export class BatchWork {
   readonly #applies: boolean;
-  readonly #instance: number;
   readonly #accountOf: (client: Digest) => Digest;
   readonly #used = new Map<Digest, Used>();
   /** The work of all accounts, and of the one with the most. Neither includes statements. */
   #total = 0;
   #most = 0;
-  /** The work of the requests that were executed now, not repeated or refused. */
-  #newWork = 0;
   #hasDeferred = false;
 
-  constructor({ level, instance }: { level: number; instance: number }, accountOf: (client: Digest) => Digest) {
-    this.#instance = instance;
+  constructor(level: number, accountOf: (client: Digest) => Digest) {
     this.#applies = level >= SINCE.batchBounds;
     this.#accountOf = accountOf;
   }
 
   /**
    * The accounts that have reached their bound, each with the cost of such requests that a leader may propose without
-   * reaching it again. Null unless the batch is *full*: it has reached a bound, and not by replays, with which a leader
-   * could extend its deadlines. No result depends on it.
+   * reaching it again. Null unless the batch is *full*: it has reached a bound, even by refused or repeated requests,
+   * which a client can make a correct leader propose. No result depends on it.
    */
   get full(): ReadonlyMap<Digest, number> | null {
-    if (this.#newWork < ACCOUNT_WORK_MAX) return null;
     const full = new Map<Digest, number>();
     for (const [account, used] of this.#used) {
       const work = used.work + used.localWork;
@@ -93,8 +88,8 @@ export class BatchWork {
   }
 
   /** For every request that is not deferred, even a duplicate or a refused one: its checks decode it. */
-  count({ request, status, instance, result }: Answer & { request: Request }, account: Digest, found: FoundWork): void {
-    const { bytes, commands, kind } = request;
+  count({ request, result }: Answer & { request: Request }, account: Digest, found: FoundWork): void {
+    const { bytes, commands } = request;
     const parts = countCommands(commands) + uncountedCommands(commands);
     const cost = REQUEST_COST + parts * COMMAND_COST + bytes.length / BYTES_PER_COST;
     const work = cost + (result?.length ?? 0) / BYTES_PER_COST + found.work;
@@ -106,7 +101,6 @@ export class BatchWork {
     used.cost += cost;
     used.work += work;
     used.localWork += found.localWork;
-    if (status === "OK" && instance === this.#instance && kind !== "resolve") this.#newWork += work + found.localWork;
     if (account === STATEMENTS) return;
     this.#total += work;
     this.#most = Math.max(this.#most, used.work);

@@ -148,7 +148,7 @@ export class Executor {
     const revoked: Digest[] = [];
     const accountOf = (client: Digest): Digest => this.governed.accountOf(client);
     const room = new ResultRoom(this.level, accountOf);
-    const batchWork = new BatchWork({ level: this.level, instance }, accountOf);
+    const batchWork = new BatchWork(this.level, accountOf);
     let deferred: Set<Digest> | null = null;
     this.#beginBatch(batch);
     commands.beginBatch();

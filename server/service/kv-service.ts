@@ -268,6 +268,8 @@ export class KvService implements Service {
     const { instance, timestampMs } = batch;
     this.#store.requireWhole();
     this.#batch = { instance, timestampMs };
+    // At any level, a service around this one may report `executionCost` for a command that it has kept to itself.
+    this.#meter.beginCommand();
     if (this.#level() < SINCE.store) return;
     this.#indexLeases();
     this.#store.beginBatch(timestampMs);

@@ -162,7 +162,9 @@ export class WorkMeter {
     this.#foundEffort = 0;
   }
 
+  /** Forgets the last cost, which depends on reads and restarts. A subclass's own commands would report it. */
   beginRequest(): void {
+    this.beginCommand();
     this.#request = newRequest();
   }
 

@@ -56,12 +56,13 @@ export const BUGS: readonly Mutation[] = [
     ...WORK,
   },
   {
-    name: "replays-fill-a-batch",
-    breaks: "availability",
-    rule: "8: a leader cannot extend its deadlines by replays",
-    find: "instance === this.#instance &&",
+    name: "cost-of-a-read-defers",
+    breaks: "safety",
+    rule: "all replicas defer the same requests, whatever they have read",
+    foundBy: WORK.foundBy,
+    file: "server/service/store/work.ts",
+    find: "this.beginCommand();",
     replace: "",
-    ...WORK,
   },
   {
     name: "deferred-request-is-dropped",

@@ -5,7 +5,8 @@ import { SINCE } from "../../../protocol/base/levels.ts";
 import { ACCOUNT_WORK_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
-import type { ServiceFactory } from "../../../server/service/contract.ts";
+import type { ExecutionContext, ServiceFactory } from "../../../server/service/contract.ts";
+import { KvService } from "../../../server/service/kv-service.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import { ALICE, Bench, type BenchOptions, BOB, command, put, request, resolve } from "./fixtures.ts";
 
@@ -81,11 +82,18 @@ describe("an account's requests in one batch", () => {
     expect(bench.one(second).status).toBe("CANCELLED");
   });
 
-  test("count if they are replayed, but do not make the batch full", () => {
+  test("count if they are replayed", () => {
     const bench = storeAt(SINCE.batchBounds);
     const old = times(8, (n) => request({ sequence: n + 1, commands: PUTS }));
     for (const each of old) bench.one(each);
-    expect([executed(bench.batch(old)), bench.lastBatch.full]).toEqual([6, null]);
+    expect(executed(bench.batch(old))).toBe(6);
+  });
+
+  test("make the batch full whenever one is deferred, even if a refused one has reached the bound", () => {
+    const bench = benchAt(SINCE.batchBounds, { service: serviceWith(ACCOUNT_WORK_MAX / 4 - 1_000) });
+    const requests = [request(), request({ sequence: 5_000, commands: PUTS }), request({ sequence: 2 })];
+    expect(statuses(bench.batch(requests))).toEqual(["OK", "WINDOW_FULL", "BUSY"]);
+    expect(bench.lastBatch.full?.has(ALICE)).toBe(true);
   });
 
   test("are deferred alike whatever a replica has read since the last batch", () => {
@@ -95,6 +103,47 @@ describe("an account's requests in one batch", () => {
       return executed(bench.batch(times(10, (n) => request({ sequence: n + 1, commands: [LIST] }))));
     });
     expect(counts).toEqual([4, 4]);
+  });
+});
+
+describe("a service that adds a command to the store", () => {
+  const OWN = Uint8Array.of(255);
+
+  class Subclass extends KvService {
+    override beginBatch(): void {}
+
+    override execute(bytes: Uint8Array, context: ExecutionContext): Uint8Array {
+      return bytes[0] === OWN[0] ? EMPTY : super.execute(bytes, context);
+    }
+  }
+
+  const wrapper: ServiceFactory = (state) => {
+    const store = new KvService(state);
+    return {
+      load: (key, value) => store.load(key, value),
+      beginBatch: (batch) => store.beginBatch(batch),
+      endBatch: () => store.endBatch(),
+      query: (bytes) => store.query(bytes),
+      execute: (bytes, context) => (bytes[0] === OWN[0] ? EMPTY : store.execute(bytes, context)),
+      get executionCost() {
+        return store.executionCost;
+      },
+    };
+  };
+
+  test.each<[string, ServiceFactory]>([
+    ["a subclass", (state) => new Subclass(state)],
+    ["a wrapper", wrapper],
+  ])("defers nothing for the cost of an earlier read or batch: %s", (_, service) => {
+    const counts = (["unordered", "ordered"] as const).map((kind) => {
+      const bench = benchAt(SINCE.batchBounds, { service });
+      bench.one(request({ client: BOB, session: 1, commands: PUTS }));
+      const list = request({ kind, client: BOB, session: 2, commands: [LIST] });
+      if (kind === "ordered") bench.one(list);
+      else bench.executor.query(list);
+      return executed(bench.batch(times(20, (n) => request({ sequence: n + 1, commands: [OWN] }))));
+    });
+    expect(counts).toEqual([20, 20]);
   });
 });
 
