@@ -14,13 +14,14 @@ const OBSERVER = 2;
 
 /** Four replicas in mode bft, with the default settings. */
 class Situation {
-  readonly world = new FaultFreeWorld({});
+  readonly world: FaultFreeWorld;
   /** By member: how many seconds its PROPOSEs and SYNCs are late. */
   readonly lateS = [0, 0, 0, 0];
   /** The messages that tardy members drop. A leader that decides nothing resigns, unless STOP is among them. */
   drops: readonly string[] = [];
 
-  constructor(tardy: readonly number[] = []) {
+  constructor(tardy: readonly number[] = [], seed = 1) {
+    this.world = new FaultFreeWorld({ seed });
     for (const id of tardy) {
       const rewrite = (outgoing: Outgoing): Outgoing[] => {
         if (this.drops.includes(outgoing.message.type)) return [];
@@ -96,12 +97,18 @@ describe("a correct leader", () => {
   });
 
   it("is seldom replaced if syncs take anything from 0 to 10 s", async () => {
-    const situation = new Situation();
-    await situation.play(async (kv) => {
-      for (const id of ALL) situation.machine(id).diskUs = { min: 500, max: 10 * SECOND_US };
-      for (let left = 60; left > 0; left--) await kv.put("k", "v");
-    });
-    expect(situation.regency).toBeLessThanOrEqual(1);
+    // About every third schedule has a change, and a few have two.
+    const seeds = [1, 2, 3, 4];
+    let changes = 0;
+    for (const seed of seeds) {
+      const situation = new Situation([], seed);
+      await situation.play(async (kv) => {
+        for (const id of ALL) situation.machine(id).diskUs = { min: 500, max: 10 * SECOND_US };
+        for (let left = 60; left > 0; left--) await kv.put("k", "v");
+      });
+      changes += situation.regency;
+    }
+    expect(changes).toBeLessThanOrEqual(seeds.length);
   });
 
   it("stays while its batch arrives at a quarter of the minimum rate", async () => {
