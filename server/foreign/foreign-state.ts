@@ -140,10 +140,9 @@ export class ForeignState {
 
   #executeOnTrial(executor: Executor, { bytes, digest }: ProvenBatch, view: View): Group | null {
     const batch = decodeBatch(this.#options.crypto, bytes);
-    // The replica must vote on this batch with the view and level from before it, which the root after it cannot
-    // confirm.
-    const canVote =
-      executor.view.digest === view.digest && (batch.upgrade ?? executor.level + 1) === executor.level + 1;
+    // The replica must vote on this batch in the view from before it, which the root after it cannot confirm. Its level
+    // needs no such check: only an UPGRADE could hide a false one, and that is a valid proposal at every level.
+    const canVote = executor.view.digest === view.digest;
     executor.execute(batch, digest);
     return canVote ? executor.takeGroup() : null;
   }

@@ -30,7 +30,7 @@ import { timestampMsOf } from "./segments.ts";
 import type { StagingReport, TransferEffect, TransferPort } from "./transfer-contract.ts";
 import { Trial } from "./trial.ts";
 
-/** The timeout while waiting for a state root. */
+/** The timeout while waiting for a state root, besides the time to compute it. */
 const ROOT_STALL_US = 60_000_000;
 /** The state is *stuck* after this long without a step on it. Log that it cannot use yet does not count. */
 const STUCK_US = 3_000_000;
@@ -175,7 +175,9 @@ export class Attempt {
 
   /** The next instance with a root to compare. A trial reaches one instance beyond the log. */
   get #nextRoot(): number | null {
-    return this.#confirmers.next(this.#place.instance, this.#reachable + 1);
+    const reachable = this.#reachable;
+    const end = this.#options.offers.hasVotesIn(reachable + 1) ? reachable + 1 : reachable;
+    return this.#confirmers.next(this.#place.instance, end);
   }
 
   get #stalledUs(): number {
@@ -209,7 +211,8 @@ export class Attempt {
    */
   onLog(): void {
     this.progressed();
-    if (this.#options.logFetch.plentiful) this.#logExcusedUs = this.#logWaitUs;
+    // Batches above a gap excuse nothing, because a dead member's last offer can make the log seem plentiful.
+    if (this.#options.logFetch.plentiful && this.#options.log.first) this.#logExcusedUs = this.#logWaitUs;
   }
 
   onReport(report: Extract<StagingReport, { type: "completed" | "replayed" | "root" | "tried" }>): void {
@@ -234,8 +237,13 @@ export class Attempt {
     this.#towardsRoot();
     const trickles = this.#logTrickles();
     // If a local step has just begun, the attempt is not waiting for any member, so it cannot have stalled.
-    if (this.#phase !== "ready" || this.trial.waitingAt(this.#place.instance + 1).length > 0) return null;
+    if (this.#phase !== "ready" || this.#awaitsTrial) return null;
     return this.#stalled() ?? (trickles && !this.believed ? { type: "slow" } : null);
+  }
+
+  get #awaitsTrial(): boolean {
+    const next = this.#place.instance + 1;
+    return this.#nextRoot === next && this.trial.waitingAt(next).length > 0;
   }
 
   #logTrickles(): boolean {
@@ -365,7 +373,7 @@ export class Attempt {
       return null;
     }
     // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
-    if (!this.#needsLog && !other?.confirmable && this.#stalledUs < ROOT_STALL_US) return null;
+    if (!this.#needsLog && !other?.confirmable && this.#stalledUs < ROOT_STALL_US + donors.imageUs) return null;
     // The others may be waiting for a leader change, in which a replica takes no part during a transfer.
     if (isLast && donors.optional) return { type: "needless" };
     if (isLast) donors.patience.allFailed();

@@ -251,7 +251,12 @@ export class DonorSearch {
   }
 
   get #shunsSuspects(): boolean {
-    return this.#searchedUs < YOUNGER_WAIT_US + this.credibleBytes / IMAGE_BYTES_PER_US;
+    return this.#searchedUs < YOUNGER_WAIT_US + this.imageUs;
+  }
+
+  /** The time that a member may need to compute a root. */
+  get imageUs(): number {
+    return this.credibleBytes / IMAGE_BYTES_PER_US;
   }
 
   /**

@@ -74,6 +74,15 @@ export class Offers {
   }
 
   /**
+   * True if a certificate or a view link shows that a quorum has voted in this instance or a later one. Only then may a
+   * trial execute it. With a made-up batch, one member could leave a true state unsettled, so that it signs no root
+   * until the cluster decides again. After a change of members, a joiner may need that root first.
+   */
+  hasVotesIn(instance: number): boolean {
+    return instance <= (this.newest?.instance ?? 0) || this.#viewAt(instance + 1).id > this.#viewAt(instance).id;
+  }
+
+  /**
    * The certificate to keep after a transfer that ends at `place`: the newest up to there. A later one may be for a
    * batch that only a faulty member has. Every STOPDATA would name it, and no leader change could finish.
    */

@@ -304,8 +304,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: others that stand one instance apart for good do not hold a transfer up",
     foundBy: "test/unit/recovery/one-apart.test.ts",
     file: "server/recovery/attempt.ts",
-    find: "this.#reachable + 1);",
-    replace: "this.#reachable);",
+    find: "? reachable + 1 : reachable;",
+    replace: "? reachable : reachable;",
   },
   {
     name: "tried-is-matched",

@@ -17,7 +17,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: no attempt ends before each signer has had its turn",
     foundBy: "test/unit/recovery/one-liar.test.ts",
     file: "server/recovery/attempt.ts",
-    find: "|| this.trial.waitingAt(this.#place.instance + 1).length > 0",
+    find: "|| this.#awaitsTrial",
     replace: "",
   },
   {
@@ -145,5 +145,14 @@ export const BUGS: readonly Mutation[] = [
     file: "server/consensus/agreement/serving.ts",
     find: "return unanswered <= view.n;",
     replace: "return false;",
+  },
+  {
+    name: "made-up-batch-is-tried",
+    breaks: "availability",
+    rule: "6: a trial needs a certificate or a view link for its instance",
+    foundBy: "test/unit/recovery/one-liar.test.ts",
+    file: "server/recovery/attempt.ts",
+    find: "this.#options.offers.hasVotesIn(reachable + 1) ?",
+    replace: "true ?",
   },
 ];

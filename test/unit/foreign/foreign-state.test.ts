@@ -8,6 +8,7 @@ import { ChunkBuilder, decodeChunk } from "../../../protocol/ordering/image.ts";
 import { type ForeignOptions, ForeignState, UnusableState } from "../../../server/foreign/foreign-state.ts";
 import type { ServiceFactory } from "../../../server/service/contract.ts";
 import { numberName } from "../../../server/service/state.ts";
+import { foundingUpgradesOf } from "../../simulation/release.ts";
 import { cluster } from "../cli/snapshot/snapshot-fixture.ts";
 import { FakeState } from "../transfer/staging-fake.ts";
 
@@ -109,4 +110,13 @@ it("a chunk is refused if it has an entry that no root would cover", () => {
   const builder = new ChunkBuilder();
   builder.add("\u00ff", ONE);
   expect(() => decodeChunk(builder.take() as Uint8Array)).toThrow("CHUNK_KEY");
+});
+
+it("a trial computes a root after an UPGRADE that execution refuses, because such a batch can be decided", async () => {
+  const requests = foundingUpgradesOf(crypto, cluster, 3)
+    .slice(-1)
+    .map(({ bytes }) => bytes);
+  const bytes = encodeBatch({ instance: 1, timestampMs: 1e12, upgrades: true, requests });
+  const { root } = await stateOf({}).foreign.tryBatch({ ...batch(1), bytes }, cluster.view);
+  expect(root).not.toBeNull();
 });

@@ -195,6 +195,13 @@ it("a trial starts although new batches keep arriving far above the state", () =
   expect(run.right).toBe(true);
 });
 
+it("a batch that no quorum has voted on is not tried, so it cannot leave a true state unsettled", () => {
+  const lie = lying("OFFER", (offer) => ({ ...offer, newest: null }));
+  const { run } = stalled([OLDER, { down: true }, { ...NEWER, lie }]);
+  expect(run.until(30).of("try")).toEqual([]);
+  expect(run.accepted).toBeNull();
+});
+
 it("f faulty members and a second one that lags cannot end a transfer before the others have answered", () => {
   const behind = { height: 0, checkpoints: [], neverTakes: true };
   const late = { down: true };
