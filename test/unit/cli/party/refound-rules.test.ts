@@ -138,7 +138,7 @@ test("kv party found --from-snapshot --clients open drops former writers' names,
 
 test("kv party found rejects quotas and write rules below protocol level 7, and reuse of another party's old client key", async () => {
   expect(await refusal({ level: 6 })).toMatch(
-    /^0 kv: warning: the cluster starts at level 6 instead of 11, .* of dave .*\n$/,
+    /^0 kv: warning: the cluster starts at level 6 instead of 12, .* of dave .*\n$/,
   );
   expect(await refusal({ level: 6 }, "--quota", "1")).toMatch(/^2 .*--quota needs level 7/);
   expect(await refusal({ level: 6 }, ...from)).toMatch(/^2 .*has rules, quotas or added clients, which need level 7/);
