@@ -105,6 +105,8 @@ export class RunningInstance {
   peerCertificate: Certificate | null = null;
   /** Others have voted for a batch that is missing here. */
   lacksBatch = false;
+  /** How often a member was asked for the batch, if this is the last instance of a fetched state. */
+  batchRequests = 0;
 
   constructor(options: { instance: number; regency: number; sinceUs: number }) {
     this.instance = options.instance;

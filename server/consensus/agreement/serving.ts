@@ -27,8 +27,8 @@ export class Serving {
   readonly #synchronization: Synchronization;
   readonly #offeredUs = new Map<ReplicaId, number>();
   readonly #served = new Map<ReplicaId, { readonly digest: Digest; readonly atUs: number }>();
-  /** How many of each member's requests for the last batch of a fetched state have got no answer. */
-  readonly #unanswered = new Map<ReplicaId, number>();
+  /** The value of `batchRequests` when each member first asked for the last batch of a fetched state. */
+  readonly #waitsSince = new Map<ReplicaId, number>();
 
   constructor(
     context: AgreementContext,
@@ -102,9 +102,11 @@ export class Serving {
     if (!lastFetched) {
       const members = view.members.map(({ id }) => id);
       chain.fetchBatch(instance, digest, members);
-      const unanswered = (this.#unanswered.get(to) ?? 0) + 1;
-      this.#unanswered.set(to, unanswered);
-      return unanswered <= view.n;
+      // The peer's requests are no measure: a source that trickles keeps its turn for several of them.
+      const { batchRequests } = chain.previous;
+      const since = this.#waitsSince.get(to) ?? batchRequests;
+      this.#waitsSince.set(to, since);
+      return batchRequests - since < view.n;
     }
     const { bytes, previous } = lastFetched;
     if (this.#mayServe(to, digest, bytes.length))

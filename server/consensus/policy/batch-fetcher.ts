@@ -77,6 +77,7 @@ export class BatchFetcher implements Listener {
     const next = source === undefined ? null : this.#next(this.#ofLast, digest, [source], isArriving);
     if (!next) return;
     this.#ofLast = next;
+    this.#chain.previous.batchRequests++;
     const regency = this.#regency.number;
     this.#send(next, { type: "FETCH_HISTORY", view: view.id, regency, from: instance, to: instance });
   }

@@ -143,7 +143,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: a replica with a fetched state asks all members before it says that it lacks its last batch",
     foundBy: "test/unit/consensus/leader-change/fetched-state.test.ts",
     file: "server/consensus/agreement/serving.ts",
-    find: "return unanswered <= view.n;",
+    find: "return batchRequests - since < view.n;",
     replace: "return false;",
   },
   {

@@ -7,8 +7,8 @@ import { DirectedCores } from "../../../simulation/directed-cores.ts";
 /**
  * Only leader 0 has decided instance 1, and is dead. Replica `fetched` has its state, and the others have accepted it.
  */
-function stalled(mode: Mode, fetched: number, disk: Partial<Disk> = {}) {
-  const cores = new DirectedCores(mode === "bft" ? 4 : 3, mode);
+function stalled(mode: Mode, fetched: number, disk: Partial<Disk> = {}, n = mode === "bft" ? 4 : 3) {
+  const cores = new DirectedCores(n, mode);
   const { cluster } = cores;
   cores.run(1_000);
   const others = cluster.replicas.map(({ id }) => id).filter((id) => id !== fetched);
@@ -97,4 +97,21 @@ it("a replica with a fetched state says that it lacks its last batch only after 
     );
   });
   expect(answers.flat()).toEqual([0, 1, 3, 0, 1, "lacks"]);
+});
+
+it("members that trickle the last batch cannot make a replica say that it lacks it before the others were asked", () => {
+  const { cores } = stalled("bft", 2, {}, 7);
+  cores.drops = () => true;
+  const message = { type: "FETCH_HISTORY", view: 0, regency: 0, from: 1, to: 1 } as const;
+  const answers: unknown[] = [];
+  for (let second = 0; second < 600 && !answers.includes("lacks"); second++) {
+    cores.run(1_000);
+    for (const from of [0, 1]) cores.core(2).step({ type: "progress", from, progress: { type: "HISTORY", bytes: 1 } });
+    // A peer that catches up asks a silent member every 8 s.
+    for (const effect of second % 8 === 0 ? cores.core(2).step({ type: "message", from: 3, message }) : []) {
+      if (effect.type === "send") answers.push(...[effect.to].flat());
+      if (effect.type === "serveHistory") answers.push("lacks");
+    }
+  }
+  expect(answers).toEqual([0, 1, 3, 4, 5, 6, 0, 1, "lacks"]);
 });
