@@ -74,7 +74,7 @@ export class Offers {
   }
 
   /**
-   * True if a certificate or a view link shows that a quorum has voted in this instance or a later one. Only then may a
+   * True if there is a view link of this instance, or a certificate of it or of a later one. Only then may a
    * trial execute it. With a made-up batch, one member could leave a true state unsettled, so that it signs no root
    * until the cluster decides again. After a change of members, a joiner may need that root first.
    */
