@@ -59,6 +59,7 @@ export class LeaderWatch implements Listener {
     this.#inclusion = new Inclusion({
       graceUs: requestTimeoutUs * TIMES_T.grace[view.faultModel],
       priorityBatch: { requestsMax: context.options.batchRequestsMax, bytesMax: context.priorityBytesMax },
+      executionLagMax: context.options.executionLagMax,
     });
   }
 
@@ -131,7 +132,7 @@ export class LeaderWatch implements Listener {
       const spentUs = requestTimeoutUs * (TIMES_T.decision - TIMES_T.afterConfirmation);
       // The leader is known to have a request only from its confirmation, so some of the deadline must remain after
       // that.
-      const sinceUs = Math.max(each.arrivedUs, each.sinceUs - spentUs);
+      const sinceUs = Math.max(each.arrivedUs, each.sinceUs - spentUs, Math.min(nowUs, each.proposableUs));
       const readyUs =
         Math.max(sinceUs, ordering.chain.running.sinceUs) + (fetchTimeUs(each, fetchUs) > 0 ? largestUs : 0);
       requestSinceUs = Math.min(requestSinceUs ?? sinceUs, sinceUs);

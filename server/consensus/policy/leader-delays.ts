@@ -50,17 +50,22 @@ export class LeaderDelays implements Listener {
       this.#context.tell((part) => part.onHandedOver?.());
   }
 
-  #waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
+  #waitingSinceUs(
+    requests: Batch["requests"],
+    proposedUs: number,
+    idleSinceUs: number,
+    isDecided = false,
+  ): number | null {
     const doubtUs = this.#context.requestTimeoutUs * TIMES_T.doubt;
     const { fetchUs } = this.#context;
-    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs }, idleSinceUs);
+    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs, isDecided }, idleSinceUs);
   }
 
   #measureInstance(decided: RunningInstance, { requests }: Batch): LedInstance | null {
     const { round, sinceUs, instance } = decided;
     const { proposal, regency, executionUs } = round;
     if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
-    const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs, sinceUs);
+    const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs, sinceUs, true);
     return {
       leader: leaderOf(this.#context.view, regency, instance),
       startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,

@@ -36,6 +36,10 @@ export interface PendingRequest extends Charged {
   readonly fullBatchesBefore: number;
   /** A batch has deferred it, so a decision no longer removes it (deferrals.ts). */
   readonly deferred: boolean;
+  /** The number of decided batches that have it and await execution. */
+  readonly decisions: number;
+  /** When execution last deferred it, or 0. */
+  readonly returnedUs: number;
   /** The client resent the request, so it is still waiting for the reply. */
   readonly asked: boolean;
   /** W other members have forwarded it. */

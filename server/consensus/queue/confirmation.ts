@@ -5,6 +5,7 @@
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { Backstopped } from "../deadlines/backstop.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
+import { proposableSinceUs } from "./deferrals.ts";
 
 /** A forwarded request up to this size is sent to the leader whole. The leader may have to fetch a larger one. */
 export const PUSHED_BYTES_MAX = 4 * 1024;
@@ -14,18 +15,23 @@ export interface Confirmed extends Backstopped {
   readonly arrivedUs: number;
   /** When it was confirmed, or when its account's debts end if that is later. */
   readonly sinceUs: number;
+  /** 0 unless it was deferred. Each deferral renews it, so it restarts neither the inclusion rule nor the backstop. */
+  readonly proposableUs: number;
 }
 
 /** A confirmed request is urgent, so only those are examined. `fullBatchesNow` counts all full batches so far. */
 export function confirmedIn(queues: Iterable<ClientQueue>, fullBatchesNow: number): Confirmed[] {
   const confirmed: Confirmed[] = [];
   for (const { urgent, paidUs } of queues) {
-    for (const { request, arrivedUs, witnessedUs, announcedUs, place, state, fullBatchesBefore } of urgent ?? []) {
+    for (const entry of urgent ?? []) {
+      const { request, arrivedUs, witnessedUs, announcedUs, place, state, fullBatchesBefore } = entry;
       // A correct leader may not propose an unseen or barred request either, so it cannot be blamed for one.
       if (witnessedUs === null || announcedUs === null || !place || state === "unseen" || state === "barred") continue;
       const confirmedUs = Math.max(witnessedUs, announcedUs);
       const fullBatches = fullBatchesNow - fullBatchesBefore;
-      confirmed.push({ request, arrivedUs, confirmedUs, sinceUs: Math.max(confirmedUs, paidUs), place, fullBatches });
+      const sinceUs = Math.max(confirmedUs, paidUs);
+      const proposableUs = proposableSinceUs(entry);
+      confirmed.push({ request, arrivedUs, confirmedUs, sinceUs, proposableUs, place, fullBatches });
     }
   }
   return confirmed;
@@ -35,6 +41,8 @@ export interface Judging {
   readonly nowUs: number;
   readonly doubtUs: number;
   readonly fetchUs?: ((bytes: number) => number) | undefined;
+  /** The judged batch is decided already. */
+  readonly isDecided?: boolean;
 }
 
 /**

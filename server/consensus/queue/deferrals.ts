@@ -6,6 +6,7 @@
  * 2. From then on only its execution removes it. Otherwise a leader could hide it from all deadlines, by having it
  *    decided and deferred in every batch.
  * 3. An account whose requests were all deferred goes before every account that this happened to later.
+ * 4. A leader cannot propose a request again before execution has deferred it, so it is not slow or late until then.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { BATCH_REQUESTS_MAX } from "../../../protocol/base/limits.ts";
@@ -50,6 +51,11 @@ export class DecidedUnseen {
     const wasAwaited = this.#awaited.size > 0 && this.#awaited.delete(digest);
     if (isDeferred && (asked || offered || wasAwaited)) keepNewest(this.#awaited.add(digest), AWAITED_MAX);
   }
+}
+
+/** For invariant 4. Infinite while it awaits execution, apart from `judged` batches whose proposal is in question. */
+export function proposableSinceUs({ decisions, returnedUs }: PendingRequest, judged = 0): number {
+  return decisions > judged ? Number.POSITIVE_INFINITY : returnedUs;
 }
 
 /** A deferred request goes before those that arrived at the same time, as it did in its batch. */

@@ -28,7 +28,7 @@ import { type BatchLimits, Shares } from "./batch-filling.ts";
 import { ClientQueue, costOf, isIdle, type PendingRequest } from "./client-queue.ts";
 import { blamedSinceUs, type Confirmed, confirmedIn, type Judging } from "./confirmation.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
-import { byArrival, DecidedUnseen } from "./deferrals.ts";
+import { byArrival, DecidedUnseen, proposableSinceUs } from "./deferrals.ts";
 import { FairTime } from "./fair-time.ts";
 import { type Holding, keepNewest } from "./holders.ts";
 import { type ForwardingTimes, OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
@@ -227,6 +227,8 @@ export class RequestQueue {
       place: null,
       fullBatchesBefore: 0,
       deferred: (known?.deferred ?? false) || this.#decidedUnseen.awaits(request.digest),
+      decisions: 0,
+      returnedUs: 0,
       asked: false,
       vouched: false,
       holders: NO_HOLDERS,
@@ -371,6 +373,7 @@ export class RequestQueue {
       costs.set(account, (costs.get(account) ?? 0) + each);
       const queue = this.#clients.get(account);
       if (queue) queue.orderedUs = nowUs;
+      if (entry) entry.decisions++;
       // The client's own copy may still arrive before execution, and `add` must then reject it.
       if (!entry) this.#decidedUnseen.decided(request.digest);
       else if (entry.deferred && entry.state === "waiting") this.#states.moveTo(entry, "proposed");
@@ -461,6 +464,8 @@ export class RequestQueue {
         if (entry.urgentUs !== null) this.#urgent.add(entry);
       }
       entry.deferred = true;
+      entry.decisions = Math.max(0, entry.decisions - 1);
+      entry.returnedUs = nowUs;
       if (this.#mustSign.has(entry.request.client)) this.#bar(entry);
       this.#hide(entry);
       queues.add(entry.queue);
@@ -538,7 +543,7 @@ export class RequestQueue {
     for (const { oldest, paidUs } of this.#clients.values()) {
       // A correct leader may not propose these either, so their wait must not count against it.
       if (!oldest || oldest.state === "unseen" || oldest.state === "barred") continue;
-      sinceUs = Math.min(sinceUs, Math.max(oldest.arrivedUs, paidUs));
+      sinceUs = Math.min(sinceUs, Math.max(oldest.arrivedUs, paidUs, proposableSinceUs(oldest)));
     }
     return Number.isFinite(sinceUs) ? sinceUs : null;
   }
@@ -623,7 +628,8 @@ export class RequestQueue {
       if (!entry) continue;
       const { paidUs, debtor } = entry.queue;
       const heldUs = debtor ? Math.min(judging.nowUs, idleSinceUs + judging.doubtUs) : 0;
-      const sinceUs = Math.max(blamedSinceUs(entry, judging), paidUs, heldUs);
+      const proposableUs = Math.min(judging.nowUs, proposableSinceUs(entry, judging.isDecided ? 1 : 0));
+      const sinceUs = Math.max(blamedSinceUs(entry, judging), paidUs, heldUs, proposableUs);
       if (earliest === null || sinceUs < earliest) earliest = sinceUs;
     }
     return earliest;

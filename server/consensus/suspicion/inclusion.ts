@@ -15,6 +15,8 @@ export interface InclusionOptions {
   readonly graceUs: number;
   /** The limits of a priority batch of small requests. */
   readonly priorityBatch: { readonly requestsMax: number; readonly bytesMax: number };
+  /** The batches that may be decided while an earlier one awaits execution. */
+  readonly executionLagMax: number;
 }
 
 export interface Competition {
@@ -24,18 +26,21 @@ export interface Competition {
   readonly fetchUs: number;
 }
 
-type Waiting = Pick<Confirmed, "arrivedUs" | "sinceUs" | "place" | "fullBatches">;
+type Waiting = Pick<Confirmed, "arrivedUs" | "sinceUs" | "place" | "fullBatches"> &
+  Partial<Pick<Confirmed, "proposableUs">>;
 
 export class Inclusion {
   readonly #graceUs: number;
   readonly #smallPerBatch: number;
+  readonly #executionLagMax: number;
   /** When each batch was decided since the oldest confirmed request began to wait. */
   readonly #passedUs: number[] = [];
   /** The most accounts that had an urgent request while confirmed ones waited; 0 if none waits. */
   #accounts = 0;
   #leaderSinceUs = 0;
 
-  constructor({ graceUs, priorityBatch: { requestsMax, bytesMax } }: InclusionOptions) {
+  constructor({ graceUs, priorityBatch: { requestsMax, bytesMax }, executionLagMax }: InclusionOptions) {
+    this.#executionLagMax = executionLagMax;
     this.#graceUs = graceUs;
     this.#smallPerBatch = Math.max(1, Math.min(requestsMax, Math.floor(bytesMax / SMALL_ENTRY_BYTES)));
   }
@@ -59,12 +64,15 @@ export class Inclusion {
       // Each account may be ahead with as many requests as this request's own account.
       const ahead = this.#accounts * backlog;
       // A full batch may have executed only one of them.
-      const slots = 1 + Math.floor(ahead / (small ? this.#smallPerBatch : 1)) + Math.min(ahead, each.fullBatches ?? 0);
+      const fullBatches = Math.min(ahead, each.fullBatches ?? 0);
+      const slots = 1 + Math.floor(ahead / (small ? this.#smallPerBatch : 1)) + fullBatches;
+      // Batches also pass a deferred request whenever it awaits execution: before each deferral, and after the last.
+      const lagging = each.proposableUs ? (1 + fullBatches) * this.#executionLagMax : 0;
       // The FORWARDs must reach the leader before it can give the request priority, so earlier batches do not count.
       const graceEndUs = Math.max(this.#sinceUs(each), each.arrivedUs + this.#graceUs) + this.#graceUs;
       // If this batch came after the grace period, one more than allowed has passed the request. Large requests get
       // more time, because they are forwarded by digest and the leader may have to fetch each.
-      const excessUs = this.#passedUs.at(-1 - slots * PASSING_BATCHES[small ? "small" : "large"]);
+      const excessUs = this.#passedUs.at(-1 - lagging - slots * PASSING_BATCHES[small ? "small" : "large"]);
       return excessUs !== undefined && excessUs > graceEndUs + (small ? 0 : slots * fetchUs);
     });
   }

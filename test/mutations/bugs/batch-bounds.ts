@@ -106,6 +106,14 @@ export const BUGS: readonly Mutation[] = [
     ...QUEUE,
   },
   {
+    name: "leader-is-late-before-a-deferral",
+    breaks: "availability",
+    rule: "8: a leader is not slow or late for a request that awaits execution",
+    find: "if (entry) entry.decisions++;",
+    replace: "",
+    ...QUEUE,
+  },
+  {
     name: "full-batches-extend-the-backstop-for-ever",
     breaks: "availability",
     rule: "5: full batches extend a backstop only once for each request that may be ahead",

@@ -1,12 +1,13 @@
 // Tier: simulation
 /** Deferred requests, with the SDK and whole replicas (protocol section 8, "Deferred requests"). */
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { op } from "../../../client/kv/operations.ts";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
 import type { RequestQueue } from "../../../server/consensus/queue/request-queue.ts";
+import { WriteBehind } from "../../../server/replica/write-behind.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const KEYS = 1_000;
@@ -71,6 +72,32 @@ it("a backlog that takes longer than a backstop runs once, keeps the leader, and
     expect(Number((await other.get("counter"))?.version)).toBe(calls.length);
     expect(longestUs).toBeLessThan(3 * HEAVY_US);
     expect(world.highestRegency).toBe(0);
+  });
+});
+
+it("a leader keeps its regency while deferred requests wait for a stalled state store", async () => {
+  const world = new FaultFreeWorld({});
+  await world.play(120, async () => {
+    const sessions = await Promise.all(times(6, (n) => world.connect("heavy", n)));
+    const other = await world.connect("other", 7);
+    await prepare(world, other);
+    // Execution stalls once for longer than a deadline, when a deferred request is confirmed, and decided again.
+    const queue = world.machines[1]?.replica?.core.queue as RequestQueue;
+    let untilUs: number | null = null;
+    const isStalled = (): boolean => {
+      const isDecided = ({ request }: { request: Request }): boolean => queue.find(request.key)?.state === "proposed";
+      if (queue.confirmed().some(isDecided)) untilUs ??= world.nowUs + 6 * SECOND_US;
+      return world.nowUs < (untilUs ?? 0);
+    };
+    const full = vi.spyOn(WriteBehind.prototype, "full", "get").mockImplementation(isStalled);
+    onTestFinished(() => full.mockRestore());
+    const calls: Promise<unknown>[] = [];
+    for (let round = 0; round < 3; round++) {
+      for (const kv of sessions) calls.push(kv.service.invokeOrdered(HEAVY));
+      await world.scheduler.sleep(1);
+    }
+    await Promise.all([...calls, other.put("other", "1")]);
+    expect([world.highestRegency, untilUs !== null]).toEqual([0, true]);
   });
 });
 

@@ -81,6 +81,39 @@ describe("a deferred request", () => {
   });
 });
 
+describe("while a deferred request awaits execution", () => {
+  it("its wait does not count as the leader's delay, also if it is decided twice", () => {
+    const { queue, clock, add, execute } = setUp();
+    const request = add(0, 1);
+    confirm(queue, [request], 0);
+    const waitingSinceUs = (isDecided = false) =>
+      queue.waitingSinceUs([request], { nowUs: 100, doubtUs: 0, isDecided });
+    const since = () => [waitingSinceUs(), queue.oldestReadyUs, queue.confirmed()[0]?.proposableUs];
+    queue.decided([request], 0);
+    expect([waitingSinceUs(), waitingSinceUs(true)]).toEqual([100, 0]);
+    queue.decided([request], 1);
+    clock.nowUs = 5;
+    execute([request], 0);
+    expect(since()).toEqual([100, null, Number.POSITIVE_INFINITY]);
+    clock.nowUs = 9;
+    execute([request], 0);
+    expect(since()).toEqual([9, 9, 9]);
+  });
+
+  it("as many batches may pass it as execution may lag, but a leader that always has it deferred is suspected", () => {
+    const { queue, clock, add, order } = setUp();
+    const request = add(0, 1);
+    confirm(queue, [request], 0);
+    const inclusion = new Inclusion({ graceUs: 0, priorityBatch: LIMITS, executionLagMax: 16 });
+    let batches = 0;
+    for (; batches < 100 && !inclusion.isMissed(queue.confirmed(), { accounts: 1, fetchUs: 0 }); batches++) {
+      inclusion.decided(++clock.nowUs);
+      order([request], 0, new Map());
+    }
+    expect(batches).toBe(2 * (3 + 16) + 1);
+  });
+});
+
 describe("a correct leader", () => {
   it("serves every account in turn, even if each batch executes only one request", () => {
     const { add, take, order } = setUp();
@@ -102,6 +135,7 @@ describe("a correct leader", () => {
     ({ accounts, each }) => {
       const { queue, clock, add, take, order } = setUp();
       const inclusion = new Inclusion({
+        executionLagMax: 0,
         graceUs: T_US,
         priorityBatch: { requestsMax: 4_000, bytesMax: PRIORITY.bytesMax },
       });

@@ -162,7 +162,7 @@ export class QueueModel {
       requestTimeoutMs: this.#timeoutMs,
     });
     const priorityBatch = { requestsMax: OPTIONS.batchRequestsMax, bytesMax };
-    this.#inclusions = this.#queues.map(() => new Inclusion({ graceUs, priorityBatch }));
+    this.#inclusions = this.#queues.map(() => new Inclusion({ graceUs, priorityBatch, executionLagMax: 0 }));
     this.#served = options.clients.map(() => 0);
     this.#sequences = options.clients.map(() => 0);
   }

@@ -10,7 +10,7 @@ const T_US = 1_000_000;
 const PRIORITY_BATCH = { requestsMax: 4_000, bytesMax: 166_000 };
 
 function watching({ small = true, rank = 1 }) {
-  const inclusion = new Inclusion({ graceUs: T_US, priorityBatch: PRIORITY_BATCH });
+  const inclusion = new Inclusion({ graceUs: T_US, priorityBatch: PRIORITY_BATCH, executionLagMax: 0 });
   const waiting = [{ arrivedUs: 0, sinceUs: T_US, place: { small, rank: 1, backlog: rank, bytes: 0, accounts: 1 } }];
   return { inclusion, isMissed: (accounts = 1) => inclusion.isMissed(waiting, { accounts, fetchUs: 0 }) };
 }
@@ -59,7 +59,7 @@ it("a correct leader includes every overdue request in a batch before its deadli
   const property = fc.property(fc.array(account, { minLength: 1, maxLength: 12 }), limits, (accounts, batch) => {
     const queue = new RequestQueue();
     const priorityBatch = { ...PRIORITY_BATCH, requestsMax: batch.requestsMax };
-    const inclusion = new Inclusion({ graceUs: T_US, priorityBatch });
+    const inclusion = new Inclusion({ graceUs: T_US, priorityBatch, executionLagMax: 0 });
     const fetchUs = Math.max(...accounts.flatMap(({ sizes }) => sizes)) * PRIORITY.usPerByte;
     let sequence = 0;
     for (let nowUs = T_US; nowUs < 100 * T_US; nowUs += T_US / 2) {
