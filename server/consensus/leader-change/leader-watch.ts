@@ -49,6 +49,8 @@ export class LeaderWatch implements Listener {
   #handovers = 0;
   /** The last check found a reason. */
   #suspects = false;
+  /** The last check at which a decided batch awaited execution. */
+  #executingUs = 0;
 
   constructor(context: CoreContext, suspicion: Suspicion, parts: Watched) {
     this.#context = context;
@@ -93,6 +95,7 @@ export class LeaderWatch implements Listener {
     // The backstop charges the acting leader also while this replica waits for a leader change.
     const requestWaits = this.#judgeRequests();
     if (this.#leaving) return null;
+    if (ordering.chain.executedUpTo < ordering.chain.lastDecided.instance) this.#executingUs = nowUs;
     const unproven = ordering.unprovenClients.length > 0;
     return this.#suspicion.verdict({
       nowUs,
@@ -100,6 +103,7 @@ export class LeaderWatch implements Listener {
       acting,
       leading: acting === self,
       ...requestWaits,
+      executingUntilUs: this.#executingUs,
       behind: catchUp.behind,
       // The others have decided this instance, so the delay is this replica's own.
       proposedSinceUs: catchUp.lags ? null : ordering.proposedSinceUs,

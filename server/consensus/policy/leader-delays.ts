@@ -57,8 +57,13 @@ export class LeaderDelays implements Listener {
     isDecided = false,
   ): number | null {
     const doubtUs = this.#context.requestTimeoutUs * TIMES_T.doubt;
-    const { fetchUs } = this.#context;
-    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs, isDecided }, idleSinceUs);
+    const { fetchUs, backloggedUntilUs } = this.#context;
+    const sinceUs = this.#queue.waitingSinceUs(
+      requests,
+      { nowUs: proposedUs, doubtUs, fetchUs, isDecided },
+      idleSinceUs,
+    );
+    return sinceUs === null ? null : Math.max(sinceUs, Math.min(proposedUs, backloggedUntilUs));
   }
 
   #measureInstance(decided: RunningInstance, { requests }: Batch): LedInstance | null {

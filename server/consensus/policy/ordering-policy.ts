@@ -34,8 +34,8 @@ export class OrderingPolicy implements Policy, Listener {
   readonly #queue: RequestQueue;
   /** The last journaled instance at startup. The next batches may predate the restart, and so have old timestamps. */
   readonly #journaledAtStart: number;
-  /** The batches that await execution. */
-  readonly #executing: { readonly requests: readonly Request[]; readonly cost: number }[] = [];
+  /** The requests of each batch that awaits execution. */
+  readonly #executing: (readonly Request[])[] = [];
   readonly #roundTripUs = (): number => roundTripUs(this.#context);
   /** The timestamp of the last decided batch. */
   #lastMs: number;
@@ -80,13 +80,11 @@ export class OrderingPolicy implements Policy, Listener {
   }
 
   /**
-   * While the heap limits batches, execution waits for the disk after each. The leader would fill that time with more
-   * of them, and every later request would wait for all (protocol section 8, "Memory").
+   * Only execution shows what a batch costs, and whose turn it is next. If the leader filled a pause of execution with
+   * more batches, every later request would wait for all of them (protocol section 8, "Deferred requests").
    */
   get #isAheadOfExecution(): boolean {
-    if (this.#executing.length < BATCHES_AHEAD_MAX) return false;
-    const cost = this.#executing.reduce((sum, batch) => sum + batch.cost, 0);
-    return cost >= (this.#context.batchCostMax?.() ?? Number.POSITIVE_INFINITY);
+    return this.#executing.length >= BATCHES_AHEAD_MAX;
   }
 
   isBatchDue(sinceUs: number): boolean {
@@ -126,7 +124,7 @@ export class OrderingPolicy implements Policy, Listener {
   servesOthersThan(account: Digest, proposed: readonly Request[] = []): boolean {
     const isOther = ({ client }: Request): boolean => this.#queue.accounts.of(client) !== account;
     if (this.#queue.hasOthersThan(account, this.#context.nowUs)) return true;
-    return proposed.some(isOther) || this.#executing.some(({ requests }) => requests.some(isOther));
+    return proposed.some(isOther) || this.#executing.some((requests) => requests.some(isOther));
   }
 
   // ---- events
@@ -138,9 +136,10 @@ export class OrderingPolicy implements Policy, Listener {
     this.agreedTime.decided(batch.timestampMs, this.#movesTime(leader) ? leader : null);
     const excusedMs = excusedUs(this.#context, decided, candidate) / 1_000;
     this.elapsedTime.decided(elapsedMsOf(batch, this.#lastMs), { own: leader === self, excusedMs });
-    const cost = this.#queue.decided(batch.requests, nowUs);
+    this.#queue.decided(batch.requests, nowUs);
     this.batching.decided(batch.requests, nowUs);
-    this.#executing.push({ requests: batch.requests, cost });
+    this.#executing.push(batch.requests);
+    if (this.#isAheadOfExecution) this.#context.backloggedUntilUs = Number.POSITIVE_INFINITY;
     this.#lastMs = batch.timestampMs;
     this.#sinceWallMs = this.#proposableSinceMs(decided, batch.timestampMs);
   }
@@ -165,7 +164,8 @@ export class OrderingPolicy implements Policy, Listener {
 
   executed({ tookUs, timestampMs, costs, pausesMs, deferred, full }: InputOf<"executed">): void {
     this.#context.executionUs = tookUs;
-    const requests = this.#executing.shift()?.requests ?? [];
+    if (this.#executing.length === BATCHES_AHEAD_MAX) this.#context.backloggedUntilUs = this.#context.nowUs;
+    const requests = this.#executing.shift() ?? [];
     this.#queue.executed({ requests, timestampMs, costs, pausesMs, deferred, full }, this.#context.nowUs);
   }
 

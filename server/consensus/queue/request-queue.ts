@@ -355,8 +355,7 @@ export class RequestQueue {
     return this.take(limits);
   }
 
-  /** Returns the cost of the requests. */
-  decided(requests: readonly Request[], nowUs: number): number {
+  decided(requests: readonly Request[], nowUs: number): void {
     const clients = this.#states.clients;
     const total = this.pendingCost;
     for (const queue of this.#clients.values()) {
@@ -382,7 +381,6 @@ export class RequestQueue {
     this.#shares.decided(costs);
     this.#fairTime.decided({ cost, clients }, nowUs);
     this.#admission.decided({ cost, requests: requests.length, backlog: this.readyUs(nowUs) === nowUs, nowUs });
-    return cost;
   }
 
   #leave(entry: PendingRequest): void {

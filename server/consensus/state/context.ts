@@ -66,6 +66,10 @@ export class CoreContext extends AgreementContext {
   listeners: readonly Listener[] = [];
   /** Execution time of the last batch, an estimate of how long the leader is busy before its next proposal. */
   executionUs = 0;
+  /**
+   * Until when so many batches awaited execution here that a leader would not have proposed; infinite while they do.
+   */
+  backloggedUntilUs = 0;
   /** The wall clock, with `clockCorrectionMs` applied. */
   wallMs = 0;
   /** 0 unless the other members show that this clock is wrong (clocks.ts). */

@@ -24,6 +24,8 @@ export interface Waiting extends Pick<Wait, "transfer" | "lagsBehindQuorum"> {
   readonly requestSinceUs: number | null;
   /** `Wait.excusedUntilUs` for the waiting requests. */
   readonly requestsFromUs: number;
+  /** Until then, a batch awaited execution here. Two may have at the leader, which then proposes nothing. */
+  readonly executingUntilUs?: number;
   readonly proposedSinceUs: number | null;
   /** Since when the service has wanted a batch. */
   readonly wantedSinceUs: number | null;
@@ -131,7 +133,7 @@ export class Suspicion {
   }
 
   #missedDeadline(waiting: Waiting): Reason | null {
-    const { nowUs, acting: leader, transfer, lagsBehindQuorum, requestSinceUs } = waiting;
+    const { nowUs, acting: leader, transfer, lagsBehindQuorum, requestSinceUs, executingUntilUs = 0 } = waiting;
     // After a start, waits count from the first check. Counted from time zero, they would be overdue at once.
     this.#regencySinceUs ??= nowUs;
     const onProbation = this.isOnProbation(leader);
@@ -145,9 +147,10 @@ export class Suspicion {
     // Each decision restarts this wait, so that a backlog does not depose a working leader. One that decides only other
     // requests is caught by the inclusion rule and the backstop.
     const requestUs = requestSinceUs === null ? null : Math.max(requestSinceUs, this.#decidedUs);
-    if (isLate(requestUs, { excusedUntilUs: waiting.requestsFromUs })) return "REQUEST_OVERDUE";
+    if (isLate(requestUs, { excusedUntilUs: Math.max(waiting.requestsFromUs, executingUntilUs) }))
+      return "REQUEST_OVERDUE";
     if (isLate(waiting.proposedSinceUs)) return "PROPOSAL_OVERDUE";
-    if (isLate(waiting.wantedSinceUs)) return "BATCH_OVERDUE";
+    if (isLate(waiting.wantedSinceUs, { excusedUntilUs: executingUntilUs })) return "BATCH_OVERDUE";
     // Probation does not apply to abstention, because a leader orders these empty batches only with its heartbeats.
     return waiting.abstaining && isLate(this.#decidedUs, { onProbation: false }) ? "BATCH_OVERDUE" : null;
   }

@@ -47,11 +47,20 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "leader-orders-far-ahead-of-execution",
     breaks: "availability",
-    rule: "8: at low memory, few full batches await execution",
+    rule: "8: a leader proposes nothing while two batches await execution",
     foundBy: CLUSTERS,
     file: "server/consensus/policy/ordering-policy.ts",
-    find: "if (this.#executing.length < BATCHES_AHEAD_MAX) return false;",
+    find: "return this.#executing.length >= BATCHES_AHEAD_MAX;",
     replace: "return false;",
+  },
+  {
+    name: "leader-is-blamed-for-a-shared-pause",
+    breaks: "availability",
+    rule: "8: a follower whose execution lags does not count that time against the leader",
+    foundBy: "test/simulation/tests/deferrals.test.ts",
+    file: "server/consensus/suspicion/suspicion.ts",
+    find: "Math.max(waiting.requestsFromUs, executingUntilUs)",
+    replace: "waiting.requestsFromUs",
   },
   {
     name: "turns-without-a-bound",

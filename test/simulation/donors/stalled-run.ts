@@ -110,7 +110,7 @@ export class StalledRun {
 
   async judge(): Promise<Outcome> {
     try {
-      await this.#world.play(2 * RESUME_SECONDS, () => this.#play());
+      await this.#world.play(3 * RESUME_SECONDS, () => this.#play());
       await this.#world.compareStates(this.#correct);
       return { failure: null, story: [...this.#story] };
     } catch (error) {
@@ -151,18 +151,27 @@ export class StalledRun {
     await this.#stall(kv);
     heal();
     if (this.#plan.outage) this.#interruptTransfer().catch((error: unknown) => world.scheduler.fail(error));
-    const sinceUs = world.nowUs;
     this.#afterTransfer().catch((error: unknown) => world.scheduler.fail(error));
+    const seconds = await this.#awaitWrite(kv);
+    this.#story.add(
+      `writes resume within ${[10, 30, 60, 120, 300].find((most) => seconds <= most) ?? RESUME_SECONDS} s`,
+    );
+    // That write may have come just before the crashes.
+    await this.#sleep(2);
+    await this.#awaitWrite(kv);
+  }
+
+  /** Returns the seconds until a write succeeded. */
+  async #awaitWrite(kv: Kv<string>): Promise<number> {
+    const world = this.#world;
+    const sinceUs = world.nowUs;
     const put = (): Promise<boolean> => kv.put("k", "next").then(Boolean, () => false);
     while (!(await put())) {
       if (world.nowUs - sinceUs < RESUME_SECONDS * SECOND_US) continue;
       const standing = this.#correct.map((machine) => world.standing(machine)).join("; ");
       throw new Stall(`no write in ${RESUME_SECONDS} s, with the last instance ${this.#last}: ${standing}`);
     }
-    const seconds = (world.nowUs - sinceUs) / SECOND_US;
-    this.#story.add(
-      `writes resume within ${[10, 30, 60, 120, 300].find((most) => seconds <= most) ?? RESUME_SECONDS} s`,
-    );
+    return (world.nowUs - sinceUs) / SECOND_US;
   }
 
   #cutOffVictims(): () => void {

@@ -14,10 +14,10 @@ const FREE_REQUESTS = 4;
 
 let keysUs = 0;
 for (const name of ["scan", "returned", "remove"] as const) {
-  const count = Work.prototype[name] as (key?: string) => void;
-  Work.prototype[name] = function (this: Work, key?: unknown): void {
-    keysUs += US[name];
-    count.call(this, name === "scan" ? undefined : (key as string));
+  const count = Work.prototype[name] as (counted: unknown) => void;
+  Work.prototype[name] = function (this: Work, counted?: unknown): void {
+    keysUs += US[name] * (typeof counted === "number" ? counted : 1);
+    count.call(this, counted);
   };
 }
 

@@ -61,15 +61,12 @@ test("a leader is not suspected for refusable requests that the followers had no
   expect(world.highestRegency).toBe(0);
 });
 
-test("at low memory, a leader whose execution waits for the disk orders only two full batches", async () => {
+test("a leader whose execution waits for the disk orders only two batches", async () => {
   const world = new FaultFreeWorld({});
   for (const machine of world.machines) machine.mayStall = true;
   await world.play(60, async () => {
     const writers = await Promise.all([0, 1, 2, 3].map((at) => world.connect(`writer ${at}`, at)));
-    for (const machine of world.machines) {
-      Object.assign(machine.replica?.space as object, { batchCostMax: () => 2_000 });
-      machine.stalledUntilUs = world.nowUs + SECOND_US / 2;
-    }
+    for (const machine of world.machines) machine.stalledUntilUs = world.nowUs + SECOND_US / 2;
     const puts = writers.map(async (kv) => {
       const own: Promise<unknown>[] = [];
       for (let left = 4; left > 0; left--, await world.scheduler.sleep(10_000)) own.push(kv.put("key", "v"));

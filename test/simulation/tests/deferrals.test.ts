@@ -101,6 +101,46 @@ it("a leader keeps its regency while deferred requests wait for a stalled state 
   });
 });
 
+/** Pauses the execution of all replicas, as a slow write of the state does. */
+function stallExecution(world: FaultFreeWorld, us: number): void {
+  const untilUs = world.nowUs + us;
+  const full = vi.spyOn(WriteBehind.prototype, "full", "get").mockImplementation(() => world.nowUs < untilUs);
+  onTestFinished(() => full.mockRestore());
+}
+
+it("heavy requests that arrive while execution pauses delay another's put by three full batches at most", async () => {
+  const world = new FaultFreeWorld({});
+  await world.play(120, async () => {
+    const [heavy, other] = [await world.connect("heavy", 0), await world.connect("other", 7)];
+    await prepare(world, other);
+    stallExecution(world, 150_000);
+    const calls: Promise<unknown>[] = [];
+    for (let n = 0; n < 15; n++, await world.scheduler.sleep(10_000)) calls.push(heavy.service.invokeOrdered(HEAVY));
+    const before = await other.put("other", "1").then(({ revision }) => other.get("counter", { revision }));
+    expect(Number(before?.version)).toBeLessThanOrEqual(3);
+    await Promise.all(calls);
+  });
+});
+
+it.each([0, 1_000])(
+  "a leader that holds back while all execution pauses keeps its regency (rotation %i)",
+  async (rotation) => {
+    const world = new FaultFreeWorld(rotation ? { rotation } : {});
+    await world.play(120, async () => {
+      const writers = await Promise.all(times(5, (n) => world.connect(`writer ${n}`, n)));
+      stallExecution(world, 8 * SECOND_US);
+      const puts: Promise<unknown>[] = [];
+      for (const kv of writers) {
+        puts.push(kv.put("key", "v"));
+        await world.scheduler.sleep(50_000);
+      }
+      await Promise.all(puts);
+      await world.writeRate(writers, SECOND_US / 10);
+      expect(world.highestRegency).toBe(0);
+    });
+  },
+);
+
 it("a leader that has a request deferred in every batch is replaced, and the request runs once", async () => {
   const world = new FaultFreeWorld({});
   await world.play(120, async () => {
