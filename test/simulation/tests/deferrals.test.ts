@@ -141,6 +141,18 @@ it.each([0, 1_000])(
   },
 );
 
+it("a leader that holds back while only its own execution pauses is replaced", async () => {
+  const world = new FaultFreeWorld({});
+  await world.play(120, async () => {
+    const kv = await world.connect("writer", 0);
+    Object.defineProperty(world.machines[0]?.replica?.execution, "due", { value: false });
+    const sinceUs = world.nowUs;
+    for (let left = 5; left > 0; left--) await kv.put("key", "v");
+    expect(world.highestRegency).toBe(1);
+    expect(world.nowUs - sinceUs).toBeLessThan(3 * SECOND_US);
+  });
+});
+
 it("a leader that has a request deferred in every batch is replaced, and the request runs once", async () => {
   const world = new FaultFreeWorld({});
   await world.play(120, async () => {
