@@ -37,7 +37,7 @@ export interface TestClusterOptions {
   /** 4 by default, of which one may be down. A single replica starts faster. */
   readonly replicas?: number | undefined;
   /**
-   * With "open", the default, every key may do everything. With "listed", keys other than `client.key` need a grant.
+   * With "listed", the default, keys other than `client.key` need a grant. With "open", every key may do everything.
    */
   readonly clients?: "open" | "listed" | undefined;
 }
@@ -75,7 +75,7 @@ export interface TestCluster extends AsyncDisposable {
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkOptions("startTestCluster", options, { replicas: true, clients: true });
-  const { replicas = 4, clients = "open" } = options;
+  const { replicas = 4, clients = "listed" } = options;
   const { ask, end } = startProcess();
   const directory = await ask({ type: "create", replicas, clients }).catch(async (error: unknown) => {
     await end();

@@ -44,7 +44,7 @@ services:
       - sh
       - -ec
       - |
-        test -e cluster/cluster.json || kv init --dir cluster --replicas 4 --clients listed
+        test -e cluster/cluster.json || kv init --dir cluster --replicas 4
         # At a shutdown, Docker stops all containers at once. Exit last, so that the replicas can stop cleanly.
         trap 'while kill -0 -1 2>/dev/null; do sleep 0.2; done; exit 0' TERM
         while true; do sleep 1; done

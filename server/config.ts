@@ -81,14 +81,11 @@ export const nodeFileSchema = z.strictObject({
     .strictObject({
       /** The listen address for the client and peer ports. */
       host: host.optional(),
-      /**
-       * The listen address for the admin port. Without the `admin` setting it is open to anyone, so use a private
-       * interface.
-       */
+      /** The listen address for the admin port. */
       adminHost: host.optional(),
     })
     .default({}),
-  /** Who may read the admin port. Without this setting, anyone. */
+  /** Who may read the admin port. */
   admin: z
     .strictObject({
       /** Who may read /status and /metrics without a key: programs on this machine, or anyone who reaches the port. */
@@ -96,7 +93,7 @@ export const nodeFileSchema = z.strictObject({
       /** A token with which programs on other machines may read /status and /metrics. */
       tokenFile: path.optional(),
     })
-    .optional(),
+    .default({ access: "local" }),
   /**
    * The certificate and key for clients that connect with `wss:`, such as pages loaded over https. Both files are PEM.
    */
@@ -148,7 +145,7 @@ export type NodeFile = z.input<typeof nodeFileSchema>;
 /** Every setting of `node.yaml`, with its environment variable. */
 export const SETTINGS = settingsOf(nodeFileSchema);
 /** The defaults of `kv init`, used when there is no node.yaml. */
-const WITHOUT_FILE = { format: 1, admin: {} };
+const WITHOUT_FILE = { format: 1 };
 
 /** The hosts to listen on. The port numbers come from the view. */
 export interface ListenAddresses {
@@ -181,7 +178,7 @@ export interface ServerConfig {
   readonly listenHost: string | null;
   /** `listen.adminHost` of node.yaml, which overrides the host for the admin port. */
   readonly listenAdminHost: string | null;
-  /** Who may read the admin port; null means anyone. */
+  /** Who may read the admin port; null means "local", without a token. */
   readonly admin: { readonly access: "local" | "all"; readonly token: string | null } | null;
   /** The certificate for clients; null without TLS. */
   readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
@@ -239,7 +236,11 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
   const identity = naming(sources.get("keyFile"), () =>
     replicaIdentity({ keyPath, member, cluster, clusterPath, dataDir }),
   );
-  const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin?.tokenFile, beside));
+  const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin.tokenFile, beside));
+  if (token !== null && node.admin.access === "all") {
+    const why = "admin.tokenFile protects nothing while admin.access is all; remove one of them";
+    throw invalid(sources.get("admin.access") ?? settings.file, why);
+  }
   // Read the files now, while an error can still name the variable. Their content is checked later.
   for (const [field, named] of Object.entries(node.tls ?? {})) {
     const source = sources.get(`tls.${field}`);
@@ -263,7 +264,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
     dataDir,
     ...hosts,
     listen: listenOf(addresses ? reachedAt(addresses, cluster.view, member) : member, hosts),
-    admin: node.admin ? { access: node.admin.access, token } : null,
+    admin: { access: node.admin.access, token },
     tls: node.tls ? { certFile: beside(node.tls.certFile), keyFile: beside(node.tls.keyFile) } : null,
     logLevel: node.logLevel,
     workers: node.workers ?? defaultWorkers(machine, member.host, cluster.view.members),
@@ -280,9 +281,6 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
 
 function ignored({ node }: NodeSettings, cluster: Cluster): string[] {
   const warnings: string[] = [];
-  if (node.admin?.tokenFile !== undefined && node.admin.access === "all") {
-    warnings.push("admin.tokenFile has no effect while admin.access is all; set admin.access to local");
-  }
   if (node.join !== undefined && memberOf(cluster.view, node.replica)) {
     warnings.push(`join is ignored, because replica ${node.replica} is a member in the cluster file`);
   }

@@ -148,7 +148,7 @@ function grantCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "A cluster created with kv init --clients listed accepts only the clients in cluster.json and clients with a grant. To read a\n" +
+          "Unless it was created with --clients open, a cluster accepts only the clients in cluster.json and clients with a grant. To read a\n" +
           "range, a client needs read access to every key in it. A client with only write access to a key can see its revisions, but not\n" +
           "its value.",
         json:

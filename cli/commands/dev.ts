@@ -23,7 +23,7 @@ import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
 import { addClusterOptions, createCluster, type InitOptions, sizesText, toleranceWarning } from "./init.ts";
 
-type DevOptions = Pick<InitOptions, "replicas" | "mode" | "dir" | "basePort" | "faultModel" | "rotation" | "mirrored">;
+type DevOptions = Omit<InitOptions, "host">;
 
 export function devCommand(io: Io): Command {
   return addClusterOptions(new Command("dev").description("run a local development cluster until Ctrl-C"))
@@ -71,11 +71,16 @@ async function existingOrNew(options: DevOptions, io: Io, command: Command): Pro
     // Checked before the cluster exists, because --base-port cannot change its ports afterwards.
     const accept = ({ members }: ClusterFile): Promise<void> =>
       refuseTakenPorts(members, "choose others with --base-port");
-    await createCluster({ ...options, host: "127.0.0.1", clients: "open" }, null, accept);
+    await createCluster({ ...options, host: "127.0.0.1" }, null, accept);
   }
   const choice = chooseCluster({ cluster: join(options.dir, "cluster.json") });
   const view = await knownView(choice);
   if (!isNew) refuseOther(io, view, { options, command });
+  const clients = choice.file.clients === "open" ? "open" : "listed";
+  if (command.getOptionValueSource("clients") === "cli" && options.clients !== clients) {
+    const why = `${options.dir} holds a cluster that was created with --clients ${clients}`;
+    throw new QuorateError("DIRECTORY_EXISTS", `${why}; choose another directory with --dir`);
+  }
   if (!isNew) await refuseUnmirrored(options, view);
   return { ...view, members: await knownMembers(choice) };
 }

@@ -24,6 +24,7 @@ import { parseHost } from "../input/hosts.ts";
 import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
+import { type Protection, withoutOption } from "../input/protections.ts";
 import { chooseReplicaId } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -39,6 +40,7 @@ export interface InitOptions {
   readonly clients: "open" | "listed";
   /** Client ids to authorize in addition to the new client.key. */
   readonly keptClients?: readonly string[];
+  readonly maxClients?: number;
   readonly signedRequests?: true;
   readonly faultModel?: FaultModel;
   readonly rotation?: number;
@@ -52,6 +54,7 @@ const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 
 interface InitCommandOptions extends InitOptions {
   readonly unproven?: true;
+  readonly without?: readonly Protection[];
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
@@ -125,6 +128,14 @@ export function addClusterOptions(command: Command): Command {
         },
       ),
     )
+    .addOption(
+      new Option(
+        "--clients <who>",
+        "listed: only the new client.key and clients with a grant have rights; open: anyone may read and write everything",
+      )
+        .choices(["open", "listed"])
+        .default("listed"),
+    )
     .addOption(mirroredOption());
 }
 
@@ -135,14 +146,6 @@ export function initCommand(io: Io): Command {
         .argParser((hosts) => hosts.split(",").map(parseHost).join(","))
         .default("127.0.0.1"),
     )
-    .addOption(
-      new Option(
-        "--clients <who>",
-        "open: every client may read and write; listed: only the client.key that this command creates",
-      )
-        .choices(["open", "listed"])
-        .default("open"),
-    )
     .option(
       "--same-ports",
       "use the same three ports, starting at --base-port, for every replica; each replica needs its own host",
@@ -150,6 +153,7 @@ export function initCommand(io: Io): Command {
     .option("--signed-requests", "require clients to sign every request")
     .option("--from-snapshot <file>", "restore the data from a file written by kv snapshot save or salvage")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
+    .addOption(withoutOption())
     .option("--join", "create the files for a new replica of the cluster in --cluster; then add it with kv view add")
     .addOption(
       new Option(
@@ -175,9 +179,10 @@ export function initCommand(io: Io): Command {
           "replica.key and data into DIR/replica-N. For several hosts, copy cluster.json and one replica-N directory to each.\n" +
           "--from-snapshot verifies the file and copies it into every data directory. Each kv-server verifies its copy again at its first\n" +
           "start. Keys, values and revisions are preserved; the store's revision increases by 2^32; clients open new sessions. With\n" +
-          "--cluster (or $KV_CLUSTER) the snapshot must belong to that cluster, whose listed clients, fault model and signed requests\n" +
-          "become the defaults. Otherwise the command trusts the cluster file inside the snapshot, so compare the cluster id that it\n" +
-          "prints. Grants are not restored. Parties that do not trust each other use kv party instead.\n" +
+          "--cluster (or $KV_CLUSTER) the snapshot must belong to that cluster, whose clients with all rights keep them.\n" +
+          "Otherwise the command trusts the cluster file inside the snapshot, so compare the cluster id that it\n" +
+          "prints. The fault model, signed requests, f and the client limit are inherited; grants are not.\n" +
+          "Parties that do not trust each other use kv party instead.\n" +
           "--join writes DIR/join.json (public), node.yaml, replica.key and data. Run it on the host of the new replica, start kv-server\n" +
           "there, and give join.json to an administrator. --base-port is then this replica's client port. The command rejects ids that\n" +
           "were used before and ports used by another replica on this host, if it knows about them.\n" +
@@ -189,7 +194,7 @@ export function initCommand(io: Io): Command {
         examples: [
           "kv init --replicas 4 --dir demo",
           "kv init --mode cft --replicas 3",
-          "kv init --dir prod --host 10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4 --clients listed",
+          "kv init --dir prod --host 10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4",
           "kv init --dir wary --fault-model malicious",
           "kv init --dir public --mirrored pub/",
           "kv init --dir restored --from-snapshot backup.qsnap --cluster cluster.json",
@@ -231,6 +236,8 @@ function refuseMixed(options: InitCommandOptions, command: Command): void {
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
   if (replaces !== undefined && !join) throw usageError("--replaces can be used only with --join");
   if (unproven && fromSnapshot === undefined) throw usageError("--unproven can be used only with --from-snapshot");
+  if (options.without && fromSnapshot === undefined)
+    throw usageError("--without can be used only with --from-snapshot");
   if (options.mirrored && rotateKey !== undefined)
     throw usageError("--mirrored and --rotate-key cannot be used together");
   if (!join && rotateKey === undefined) return;
@@ -303,8 +310,8 @@ async function restoreCluster(
   writeErr(io, warningsText(file, old.summary, old.known));
   const given = <K extends "clients" | "faultModel">(name: K): InitOptions[K] | undefined =>
     command.getOptionValueSource(name) === "cli" ? options[name] : undefined;
-  const { mode, rotation, signedRequests } = options;
-  const chosen = { mode, rotation, signedRequests, clients: given("clients"), faultModel: given("faultModel") };
+  const { mode, replicas, rotation, without } = options;
+  const chosen = { mode, replicas, rotation, without, clients: given("clients"), faultModel: given("faultModel") };
   const restored = restoredSettings(old, chosen);
   const from = { clusterId: clusterFile.clusterId, root: hex(root), instance, snapshot: hex(sha256) };
   const origin = { file: path, level, origin: { ...from, revisionOffset: ORIGIN_REVISION_OFFSET } } as const;
@@ -330,6 +337,7 @@ export async function createCluster(
     samePorts: options.samePorts === true,
     clients: options.clients,
     keptClients: options.keptClients ?? [],
+    maxClients: options.maxClients,
     signedRequests: options.signedRequests === true || options.faultModel === "malicious",
     ...(options.faultModel === undefined ? {} : { faultModel: options.faultModel }),
     ...(options.rotation === undefined ? {} : { rotation: options.rotation }),

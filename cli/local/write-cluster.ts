@@ -38,6 +38,7 @@ export interface NewCluster {
   readonly clients: "open" | "listed";
   /** Client ids to authorize in addition to the new client.key. */
   readonly keptClients?: readonly string[];
+  readonly maxClients?: number | undefined;
   readonly signedRequests: boolean;
   /** "plain" by default; "malicious" requires signed requests. */
   readonly faultModel?: FaultModel;
@@ -162,7 +163,7 @@ function clusterFileOf(
     ...(options.faultModel === "malicious"
       ? { faultModel: "malicious", rotation: options.rotation ?? ROTATION_DEFAULT }
       : {}),
-    maxClients: CLIENTS_DEFAULT,
+    maxClients: options.maxClients ?? CLIENTS_DEFAULT,
     ...(options.origin ? { origin: options.origin.origin } : {}),
   };
 }

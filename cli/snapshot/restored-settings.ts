@@ -1,86 +1,89 @@
 /**
- * Keeps `kv init --from-snapshot` from making a cluster less safe than the snapshot's. If the user named the old
- * cluster file, its settings are the defaults. Otherwise the usual defaults stay, and each lost protection gets a
- * warning.
+ * Keeps `kv init --from-snapshot` from making a cluster less safe than the snapshot's. A protection is inherited, or
+ * the user must give it up by name. Rights are inherited only from a cluster that the user named.
  */
 
 import { hex } from "../../protocol/base/bytes.ts";
+import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import { rotationOf } from "../../protocol/membership/cluster.ts";
-import type { FaultModel, Mode } from "../../protocol/ordering/view.ts";
+import { type FaultModel, type Mode, replicasFor } from "../../protocol/ordering/view.ts";
+import type { Protection } from "../input/protections.ts";
+import { usageError } from "../terminal/exit.ts";
 import { counted } from "../terminal/text.ts";
 import type { Foundable } from "./foundable.ts";
 
 /** The user's options; each is undefined unless it was given. */
 export interface Chosen {
   readonly mode: Mode;
+  readonly replicas: number | undefined;
   readonly clients: "open" | "listed" | undefined;
   readonly faultModel: FaultModel | undefined;
   readonly rotation: number | undefined;
-  readonly signedRequests: true | undefined;
+  readonly without: readonly Protection[] | undefined;
 }
 
 export interface Restored {
   readonly options: {
-    clients?: "listed";
+    replicas?: number;
     /** Client ids to authorize in addition to the new client.key. */
     keptClients?: readonly string[];
+    maxClients?: number;
     faultModel?: "malicious";
     rotation?: number;
     signedRequests?: true;
   };
-  /** Warnings and notes for stderr. */
+  /** Notes for stderr. */
   readonly lines: readonly string[];
 }
 
-export function restoredSettings({ summary, contents, known }: Foundable, chosen: Chosen): Restored {
+/** @throws CommandExit (usage) */
+export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored {
+  refuseLosses(snapshot, chosen.without ?? []);
+  const { summary, contents, known } = snapshot;
   const old = summary.clusterFile;
   const options: Restored["options"] = {};
   const lines: string[] = [];
-  const lost = (what: string, todo: string): void =>
-    void lines.push(`warning: ${what}; to keep the old setting, delete the new directory and ${todo}`);
-  const orNamed = (option: string): string => `add ${option}, or --cluster with the old cluster file`;
-  if (old.clients !== "open" && chosen.clients === undefined) {
-    if (known) {
-      options.clients = "listed";
-      options.keptClients = contents.clients.filter(({ type }) => type === "founding").map(({ id }) => hex(id));
-      lines.push("only listed clients have rights, as in the old cluster; --clients changes this");
-      for (const id of options.keptClients) lines.push(`client ${id} keeps all rights`);
-    } else {
-      lost(
-        "THE NEW CLUSTER IS OPEN TO EVERYBODY, but the old one served only listed clients",
-        orNamed("--clients listed"),
-      );
-    }
+  if (chosen.replicas === undefined && summary.view.f > 1)
+    options.replicas = replicasFor({ f: summary.view.f, mode: chosen.mode });
+  if (chosen.clients === undefined) {
+    const founders = contents.clients.filter(({ type }) => type === "founding").map(({ id }) => hex(id));
+    options.keptClients = known ? founders : [];
+    lines.push("only listed clients have rights, such as the new client.key; --clients changes this");
+    for (const id of options.keptClients) lines.push(`client ${id} keeps all rights`);
   }
+  const listed = (options.keptClients?.length ?? 0) + 1;
+  options.maxClients = Math.min(Math.max(contents.settings.maxClients, listed), CLIENTS_MAX);
   const isMalicious = old.faultModel === "malicious";
-  if (isMalicious && chosen.faultModel === undefined) {
-    if (known && chosen.mode === "bft") {
-      options.faultModel = "malicious";
-      options.rotation = chosen.rotation ?? rotationOf(old);
-      lines.push("the fault model is malicious, as in the old cluster; --fault-model changes this");
-    } else {
-      const todo = chosen.mode === "bft" ? orNamed("--fault-model malicious") : "use --mode bft";
-      lost("THE NEW CLUSTER USES THE PLAIN FAULT MODEL, but the old one used malicious", todo);
+  if (isMalicious && chosen.faultModel !== "plain") {
+    if (chosen.mode === "cft" && chosen.faultModel === undefined) {
+      const why = "the old cluster used the malicious fault model, which --mode cft does not have";
+      throw usageError(`${why}; use --mode bft, or add --fault-model plain`);
     }
+    options.faultModel = "malicious";
+    options.rotation = chosen.rotation ?? rotationOf(old);
+    lines.push("the fault model is malicious, as in the old cluster; --fault-model changes this");
   }
-  if (old.signedRequests && !isMalicious && !chosen.signedRequests && chosen.faultModel !== "malicious") {
-    if (known) options.signedRequests = true;
-    else lost("the old cluster required signed requests, and the new one does not", orNamed("--signed-requests"));
-  }
+  if (old.signedRequests && !isMalicious) options.signedRequests = true;
   const grants = contents.clients.filter(({ type }) => type === "granted").length;
-  if (grants > 0)
-    lines.push(`warning: the grants of ${counted(grants, "client")} are not restored; use kv client grant again`);
-  if (contents.settings.clientsMustEncrypt) {
-    lines.push("warning: clients need not encrypt until you run: kv client encryption required");
-  }
-  if (contents.rules?.rules.length || contents.rules?.quotas.length)
-    lines.push(
-      "warning: rules and quotas are kept, but party names are lost, so keys no longer have owners; see kv party found",
-    );
-  const { administratorThreshold } = summary.view;
-  if (administratorThreshold > 1) {
-    const why = `the old cluster needed ${administratorThreshold} administrators, and the new one has a single administrator`;
-    lines.push(`warning: ${why}; for several parties, use kv party found --from-snapshot`);
-  }
+  if (grants > 0) lines.push(`the grants of ${counted(grants, "client")} are not restored; use kv client grant again`);
+  if (contents.settings.clientsMustEncrypt)
+    lines.push("clients need not encrypt until you run: kv client encryption required");
   return { options, lines };
+}
+
+function hasRules({ contents: { rules } }: Foundable): boolean {
+  return Boolean(rules?.rules.length || rules?.quotas.length);
+}
+
+function refuseLosses(snapshot: Foundable, without: readonly Protection[]): void {
+  const { administratorThreshold } = snapshot.summary.view;
+  const losses: [Protection, boolean, string][] = [
+    ["threshold", administratorThreshold > 1, `one administrator would replace ${administratorThreshold} approvals`],
+    ["encryption", snapshot.contents.settings.clientsMustEncrypt, "clients would no longer have to encrypt"],
+    ["owners", hasRules(snapshot), "keys under rules and quotas would lose their owners"],
+  ];
+  const lost = losses.filter(([, applies]) => applies);
+  if (lost.every(([name]) => without.includes(name))) return;
+  const todo = `keep this with kv party found --from-snapshot, or add --without ${lost.map(([name]) => name).join(",")}`;
+  throw usageError(`in the restored cluster, ${lost.map(([, , what]) => what).join(", and ")}; ${todo}`);
 }

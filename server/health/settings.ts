@@ -74,7 +74,7 @@ export class Settings {
       batch: { requestsMax: config.batch.requestsMax, bytesMax: batchBytesMax(config) },
       workers: config.workers,
       logLevel: config.logLevel,
-      adminAccess: config.admin?.access ?? "all",
+      adminAccess: config.admin?.access ?? "local",
       tls: config.tls !== null,
       gateway: noUws === null ? "uWebSockets.js" : "ws",
       heapBytes,

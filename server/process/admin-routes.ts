@@ -61,7 +61,7 @@ export function createAdminRoutes(
       ...asked,
       cluster: cluster.id,
       keys: () => keys.current,
-      access: config.admin?.access ?? "all",
+      access: config.admin?.access ?? "local",
       token: config.admin?.token ?? null,
       mustEncrypt: () => host.clientsMustEncrypt,
       hostNames: () => hostNamesOf(config, chain().newest),

@@ -1,6 +1,5 @@
 /** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
-import { isLoopback } from "../../platform/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
@@ -27,9 +26,6 @@ import { createHost, type ServerParts } from "./real-host.ts";
 
 /** How long a clean stop waits for pending requests. */
 const DRAIN_MS = 1_000;
-const OPEN_TO_ALL =
-  "anyone who can reach the admin port can read the status and metrics; set `admin: { access: local }` in node.yaml to prevent that, " +
-  "or `admin: { access: all }` to allow it";
 
 export interface RunningServer {
   readonly host: Host;
@@ -113,8 +109,6 @@ export async function startServer(
   try {
     await host.start();
     const { health, answering } = createAdminRoutes(config, shared, host, monitor);
-    const adminAt = adminOf(listening());
-    if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);
     routes = answering;
     routed.resolve(answering);
     const setting = `adminPort of replica ${self}`;

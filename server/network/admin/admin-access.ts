@@ -8,8 +8,7 @@
  *    `admin.tokenFile`.
  * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and marks the request
  *    accordingly. The replica refuses such a request as a downgrade attack.
- * 3. A request with a foreign `Host` does not count as local for /status and /cluster.json. It may come from a web
- *    page, and the cluster file is all that a page needs to use an open cluster.
+ * 3. A request with a foreign `Host` does not count as local, because it may come from a web page.
  */
 
 import { timingSafeEqual } from "node:crypto";
@@ -98,9 +97,9 @@ export class AdminAccess {
     return this.#options.access === "all" || isThisMachine(remote);
   }
 
-  #acceptsHost({ host, path }: AccessRequest): boolean {
-    // Browsers always send the header. Scrapers use names of their own, and the metrics do not let a page connect.
-    if (!host || path === "/metrics" || this.#options.access === "all") return true;
+  #acceptsHost({ host }: AccessRequest): boolean {
+    // Browsers always send the header.
+    if (!host || this.#options.access === "all") return true;
     return isOwnHost(host, this.#options.hostNames?.() ?? []);
   }
 

@@ -306,8 +306,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: a replica without node.yaml asks callers on other machines for a key",
     foundBy: "test/unit/config/variables.test.ts",
     file: "server/config.ts",
-    find: "{ format: 1, admin: {} }",
-    replace: "{ format: 1 }",
+    find: '.default({ access: "local" })',
+    replace: '.default({ access: "all" })',
   },
   {
     name: "backup-of-a-former-view-counts",

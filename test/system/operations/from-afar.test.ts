@@ -14,10 +14,6 @@ import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING } from "../../support/released-package.ts";
 
-/** The level of warnings in the log. */
-const WARN = 40;
-const OPEN_TO_ALL = /^anyone who can reach the admin port can read the status/;
-
 const NO_OWN_ADDRESS = `
 import { syncBuiltinESMExports } from "node:module";
 import { BlockList } from "node:net";
@@ -74,7 +70,7 @@ test("kv status, view and snapshot save work remotely with a key, and /status re
 }, 300_000);
 
 test.skipIf(MISSING !== null)(
-  `with an old release's node.yaml, /status stays open to remote requests, and the replica logs a warning${MISSING ? ` (skipped: ${MISSING})` : ""}`,
+  `with an old release's node.yaml, /status is closed to remote requests until admin.access opens it${MISSING ? ` (skipped: ${MISSING})` : ""}`,
   async () => {
     const basePort = await freeBasePort(1);
     const cluster = await clusterMadeBy(releasedPrograms(), {
@@ -83,18 +79,17 @@ test.skipIf(MISSING !== null)(
       basePort,
       checkpointPeriod: 128,
     });
-    const oneRun = async (): Promise<{ status: number; warnings: number }> => {
+    const oneRun = async (): Promise<number> => {
       await cluster.startOne(0);
       const { code: status } = await cluster.http(0, "/status");
       await cluster.kill(0, "SIGTERM");
-      const warnings = cluster.log(0).filter(({ level, msg }) => level === WARN && OPEN_TO_ALL.test(String(msg)));
-      return { status, warnings: warnings.length };
+      return status;
     };
     // No other machine reaches a port on loopback.
-    expect(await oneRun()).toEqual({ status: 200, warnings: 0 });
+    expect(await oneRun()).toBe(200);
     treatLoopbackAsRemote();
-    expect(await oneRun()).toEqual({ status: 200, warnings: 1 });
+    expect(await oneRun()).toBe(403);
     appendFileSync(join(cluster.home(0), "node.yaml"), "admin: { access: all }\n");
-    expect(await oneRun()).toEqual({ status: 200, warnings: 0 });
+    expect(await oneRun()).toBe(200);
   },
 );

@@ -9,7 +9,7 @@ import { temporaryFolder } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 
-test("a page with a foreign name cannot read the cluster file or the status of kv dev", {
+test("a page with a foreign name cannot read the cluster file, the status or the metrics of kv dev", {
   timeout: 200_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
@@ -35,6 +35,6 @@ test("a page with a foreign name cannot read the cluster file or the status of k
   const refused = [403, expect.stringMatching(/Host header .* use an IP address or localhost/)];
   const answered = [200, expect.stringContaining(file.clusterId)];
   const metrics = [200, expect.stringContaining("quorate_")];
-  expect(await readFrom("page.example")).toEqual([refused, refused, metrics]);
+  expect(await readFrom("page.example")).toEqual([refused, refused, refused]);
   for (const host of ["localhost", "127.0.0.1"]) expect(await readFrom(host)).toEqual([answered, answered, metrics]);
 });

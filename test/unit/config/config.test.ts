@@ -101,9 +101,11 @@ describe("loading a replica's configuration", () => {
     const token = join(dirname(file), "token");
     writeFileSync(token, "0123456789abcdef\n", { mode: 0o600 });
     writeFileSync(file, yamlText(former));
-    expect(load().admin).toBeNull();
+    expect(load().admin).toEqual({ access: "local", token: null });
     change({ admin: { access: "all", tokenFile: "token" } });
-    expect(load().admin).toEqual({ access: "all", token: "0123456789abcdef" });
+    refuses(load, "CONFIG_INVALID", /protects nothing while admin.access is all/);
+    change({ admin: { tokenFile: "token" } });
+    expect(load().admin).toEqual({ access: "local", token: "0123456789abcdef" });
     chmodSync(token, 0o644);
     refuses(load, "KEY_FILE_PERMISSIONS", /chmod 600/);
     writeFileSync(token, "short", { mode: 0o600 });

@@ -22,7 +22,7 @@ function reported(change: Partial<ServerConfig & Surroundings & Circumstances>) 
 test("a replica's status reports the settings that are in effect, not the configured ones", () => {
   expect(reported({ tls: { certFile: "c", keyFile: "k" }, noUws: "tls is set" })).toMatchObject({
     batch: { bytesMax: 4 * MIB - 1024 },
-    adminAccess: "all",
+    adminAccess: "local",
     gateway: "ws",
     warnings: [],
   });

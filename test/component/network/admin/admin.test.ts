@@ -197,20 +197,20 @@ describe("a replica's admin HTTP port", () => {
     }
     const FOREIGN = { host: "page.example:7002" };
 
-    test("refuses the status and the cluster file to a local caller with a foreign Host, and says why", async () => {
+    test("refuses the status, the metrics and the cluster file to a local caller with a foreign Host, and says why", async () => {
       await openWith({ hostNames: () => ["kv.example"] });
-      for (const path of ["/status", "/cluster.json", "/cluster.json?/metrics"]) {
+      for (const path of ["/status", "/metrics", "/cluster.json"]) {
         const { status, body } = await send(path, FOREIGN);
         expect([status, String(body)]).toEqual([403, expect.stringMatching(/Host header .* use an IP address/)]);
         for (const host of ["localhost:1", "kv.example"]) expect((await send(path, { host })).status).toBe(200);
       }
     });
 
-    test("ignores Host for health checks and metrics, with the token, and if access is open to all", async () => {
+    test("ignores Host for health checks, with the token, and if access is open to all", async () => {
       await openWith({ token: "0123456789abcdef" });
-      for (const path of ["/livez", "/readyz", "/health", "/metrics"])
-        expect((await send(path, FOREIGN)).status).toBe(200);
-      expect((await send("/status", { ...FOREIGN, authorization: "Bearer 0123456789abcdef" })).status).toBe(200);
+      for (const path of ["/livez", "/readyz", "/health"]) expect((await send(path, FOREIGN)).status).toBe(200);
+      for (const path of ["/status", "/metrics"])
+        expect((await send(path, { ...FOREIGN, authorization: "Bearer 0123456789abcdef" })).status).toBe(200);
       await openWith({ access: "all" });
       expect((await send("/status", FOREIGN)).status).toBe(200);
     });

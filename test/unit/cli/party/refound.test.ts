@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** Founding from a snapshot, by several parties and by one owner (docs/internals/snapshot-format.md, "Founding"). */
-import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { readParty } from "../../../../cli/party/read-party.ts";
 import { bytesOf, type Digest, hex } from "../../../../protocol/base/bytes.ts";
@@ -202,8 +202,10 @@ describe("kv party found --from-snapshot", () => {
 describe("kv init --from-snapshot of a cluster with a client allowlist and the malicious fault model", () => {
   beforeEach(() => oldCluster("--fault-model", "malicious", "--rotation", "7"));
 
+  const WITHOUT = ["--without", "encryption"];
+
   async function init(...options: string[]) {
-    const { code, err } = await kv(["init", "--dir", parties.folder.in("new"), ...options]);
+    const { code, err } = await kv(["init", "--dir", parties.folder.in("new"), ...WITHOUT, ...options]);
     expect(code, err).toBe(0);
     return { err, file: readClusterFile(parties.of("new", "cluster.json")) };
   }
@@ -225,9 +227,21 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
     expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
   });
 
-  test("without the old cluster file warns that both are lost", async () => {
-    const { file, err } = await init("--from-snapshot", path);
-    expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
-    expect(err).toMatch(/warning: THE NEW CLUSTER IS OPEN.*\n.*warning: THE NEW CLUSTER USES THE PLAIN FAULT MODEL/);
+  test("keeps both without the old cluster file, but takes no client from a file that vouches for itself", async () => {
+    const { file } = await init("--from-snapshot", path);
+    expect(file).toMatchObject({ clients: [hex(parties.client("new"))], faultModel: "malicious", rotation: 7 });
+  });
+
+  test.for([
+    [[], /no longer have to encrypt.*--without encryption/],
+    [["--without", "owners"], /--without encryption/],
+    [[...WITHOUT, "--mode", "cft"], /add --fault-model plain/],
+  ] as const)("with %j, refuses to drop a protection, and creates nothing", async ([options, why]) => {
+    const dir = parties.folder.in("new");
+    expect(await kv(["init", "--dir", dir, ...from(), ...options])).toMatchObject({
+      code: 2,
+      err: expect.stringMatching(why),
+    });
+    expect(existsSync(dir)).toBe(false);
   });
 });
