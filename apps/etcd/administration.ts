@@ -9,6 +9,7 @@ import { encodeStoreResult, type StoreResultOf } from "../../protocol/store/stor
 import type { Call } from "./calls.ts";
 import { badTransferee, codeOf, EtcdError, status } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
+import type { Login, User } from "./login.ts";
 import type { Header } from "./messages.ts";
 import { pageCommand } from "./moment.ts";
 import { readRevisionOf } from "./numbers.ts";
@@ -159,19 +160,18 @@ export class MaintenanceService {
   }
 }
 
-/** Clients send this token with each call; it is ignored. Some treat an empty token as a failure. */
-const TOKEN = "unchecked";
-
-/** There are no users and passwords: all programs act with the API server's own client key. */
+/** There are no roles: all programs that get in act with the API server's own client key. */
 export class AuthService {
   readonly #store: Store;
+  readonly #login: Login;
 
-  constructor(store: Store) {
+  constructor(store: Store, login: Login) {
     this.#store = store;
+    this.#login = login;
   }
 
   async authStatus(): Promise<Answer & { readonly enabled: boolean; readonly authRevision: number }> {
-    return { header: await this.#store.newestHeader(), enabled: false, authRevision: 1 };
+    return { header: await this.#store.newestHeader(), enabled: this.#login.isRequired, authRevision: 1 };
   }
 
   /** The list of users or roles. It asks the cluster, because some clients test their connection with it. */
@@ -179,8 +179,7 @@ export class AuthService {
     return { header: await this.#store.newestHeader() };
   }
 
-  /** Accepts any credentials, because many clients give up on etcd's "authentication is not enabled". */
-  async authenticate(): Promise<Answer & { readonly token: string }> {
-    return { header: this.#store.header(), token: TOKEN };
+  async authenticate(user: User): Promise<Answer & { readonly token: string }> {
+    return { header: this.#store.header(), token: this.#login.authenticate(user) };
   }
 }

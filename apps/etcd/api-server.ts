@@ -16,6 +16,7 @@ import { grpcListener, isGrpc } from "./grpc.ts";
 import { serveHttp2 } from "./http2.ts";
 import { JsonServer } from "./json.ts";
 import { Leader } from "./leader.ts";
+import { Login, type User } from "./login.ts";
 import { Monitoring } from "./monitoring.ts";
 import { type AskReplicas, Reports } from "./reports.ts";
 import { routesOf } from "./routes.ts";
@@ -34,6 +35,8 @@ export interface ApiServerOptions {
   /** If unset, MoveLeader is refused. */
   readonly moveLeader?: MoveLeader | undefined;
   readonly tls?: TlsFiles | undefined;
+  /** If unset, every caller is served. */
+  readonly user?: User | undefined;
   readonly warn: (text: string) => void;
 }
 
@@ -80,7 +83,8 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
   const address = addressText(listener.address() as AddressInfo);
   const reports = new Reports(ask);
   const leader = new Leader(store, clock);
-  const routes = routesOf(servicesOf(store, scheme, reports, options.moveLeader), leader, store);
+  const login = new Login(options.user);
+  const routes = routesOf(servicesOf(store, scheme, reports, login, options.moveLeader), leader, store, login);
   const grpc = grpcListener(routes, address);
   const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address);
   // A watch's request body may stay open. Other upgrade requests, as from `curl --http2`, get a plain response.

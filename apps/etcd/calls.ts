@@ -7,6 +7,8 @@ export interface Call {
   readonly address: string;
   /** The client sent `hasleader`: the call must fail while the cluster is unavailable. */
   readonly requiresLeader: boolean;
+  /** What the client got from Authenticate. */
+  readonly token?: string | undefined;
 }
 
 export interface StreamCall<Answer> extends Call {

@@ -27,6 +27,7 @@ export function grpcListener(routes: Routes, listening: string) {
 
 class GrpcCall implements Call {
   readonly requiresLeader: boolean;
+  readonly token: string | undefined;
   readonly #stream: ServerHttp2Stream;
   readonly #headers: IncomingHttpHeaders;
   readonly #listening: string;
@@ -34,6 +35,7 @@ class GrpcCall implements Call {
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, listening: string) {
     this.requiresLeader = headers.hasleader === "true";
+    this.token = (headers.token ?? headers.authorization)?.toString();
     this.#stream = stream;
     this.#headers = headers;
     this.#listening = listening;
@@ -63,11 +65,11 @@ class GrpcCall implements Call {
       this.#write(route, await handler.answer(decoded(request, await this.#onlyMessage()), this));
       return;
     }
-    const { signal, address, requiresLeader } = this;
+    const { signal, address, requiresLeader, token } = this;
     const send = async (answer: object): Promise<void> => {
       if (!this.#write(route, answer)) await drained(this.#stream, signal);
     };
-    await handler.answer(this.#requests(request), { signal, address, requiresLeader, send });
+    await handler.answer(this.#requests(request), { signal, address, requiresLeader, token, send });
   }
 
   end(error: EtcdError | null): void {

@@ -79,6 +79,7 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
   [status.INVALID_ARGUMENT]: 400,
   [status.FAILED_PRECONDITION]: 400,
   [status.OUT_OF_RANGE]: 400,
+  [status.UNAUTHENTICATED]: 401,
   [status.PERMISSION_DENIED]: 403,
   [status.NOT_FOUND]: 404,
   [status.RESOURCE_EXHAUSTED]: 429,
@@ -157,6 +158,7 @@ export class JsonServer {
       signal,
       address: addressOf((headers[":authority"] as string | undefined) ?? headers.host, this.#listening),
       requiresLeader: headers["grpc-metadata-hasleader"] === "true",
+      token: headers.authorization,
       async send(json) {
         if (signal.aborted || output.writableEnded) return;
         if ("writeHead" in output && !output.headersSent) output.writeHead(200, JSON_TYPE);

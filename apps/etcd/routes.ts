@@ -1,10 +1,13 @@
 /**
- * Binds each call to its message types, and handles what all calls share: `hasleader`, metrics and the log of denials.
+ * Binds each call to its message types, and handles what all calls share: the token, `hasleader`, metrics and the log
+ * of denials.
  */
 import type { Method, Type } from "protobufjs";
+import type { Call } from "./calls.ts";
 import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { EtcdError, status } from "./errors.ts";
 import type { Leader } from "./leader.ts";
+import type { Login } from "./login.ts";
 import type { Handler, Services } from "./services.ts";
 import type { Store } from "./store.ts";
 import { UNSERVED } from "./unserved.ts";
@@ -25,15 +28,20 @@ interface Counts {
 /** Routes by gRPC path, such as `/etcdserverpb.KV/Range`. */
 export type Routes = ReadonlyMap<string, Route>;
 
-export function routesOf(services: Services, leader: Leader, store: Store): Routes {
+const WITHOUT_TOKEN = ["/etcdserverpb.Auth/Authenticate", "/grpc.health.v1.Health/Check"];
+
+export function routesOf(services: Services, leader: Leader, store: Store, login: Login): Routes {
   const definitions = loadDefinitions();
   const routes = new Map<string, Route>();
   for (const [service, handlers] of Object.entries(services)) {
     for (const [name, handler] of Object.entries(handlers)) {
       const method = definitions.lookupService(service).methods[name] as Method;
       const counts: Counts = { started: 0, ended: new Map() };
-      routes.set(`/${service}/${name}`, {
-        handler: guarded(handler, leader, counts, (error) => store.failureOf(name, error)),
+      const path = `/${service}/${name}`;
+      routes.set(path, {
+        handler: guarded(handler, { leader, login: WITHOUT_TOKEN.includes(path) ? null : login }, counts, (error) =>
+          store.failureOf(name, error),
+        ),
         method,
         counts,
         ...typesOf(method),
@@ -53,11 +61,17 @@ export function routeOf(routes: Routes, path: string): Route {
   );
 }
 
-function guarded(handler: Handler, leader: Leader, counts: Counts, failureOf: (error: unknown) => EtcdError): Handler {
-  const counted = async <T>(requiresLeader: boolean, answer: () => Promise<T>): Promise<T> => {
+function guarded(
+  handler: Handler,
+  { leader, login }: { leader: Leader; login: Login | null },
+  counts: Counts,
+  failureOf: (error: unknown) => EtcdError,
+): Handler {
+  const counted = async <T>({ requiresLeader, token }: Call, answer: () => Promise<T>): Promise<T> => {
     counts.started++;
     let code: number = status.OK;
     try {
+      login?.check(token);
       if (requiresLeader) leader.require();
       return await answer();
     } catch (error) {
@@ -70,13 +84,13 @@ function guarded(handler: Handler, leader: Leader, counts: Counts, failureOf: (e
   if (!handler.streams) {
     return {
       streams: false,
-      answer: (request, call) => counted(call.requiresLeader, () => handler.answer(request, call)),
+      answer: (request, call) => counted(call, () => handler.answer(request, call)),
     };
   }
   return {
     streams: true,
     answer: (requests, call) =>
-      counted(call.requiresLeader, () =>
+      counted(call, () =>
         call.requiresLeader
           ? leader.during(call.signal, (signal) => handler.answer(requests, { ...call, signal }))
           : handler.answer(requests, call),

@@ -4,6 +4,7 @@ import type { Call, StreamCall } from "./calls.ts";
 import { KvService } from "./kv-service.ts";
 import { LeaseService } from "./lease-service.ts";
 import { ElectionService, LockService } from "./lock-services.ts";
+import type { Login } from "./login.ts";
 import type { Reports } from "./reports.ts";
 import type { Store } from "./store.ts";
 import { serveWatches } from "./watch-service.ts";
@@ -30,12 +31,18 @@ const streaming = (answer: Streaming): Handler => ({ streams: true, answer });
 
 const SERVING = 1;
 
-export function servicesOf(store: Store, scheme: "http" | "https", reports: Reports, move?: MoveLeader): Services {
+export function servicesOf(
+  store: Store,
+  scheme: "http" | "https",
+  reports: Reports,
+  login: Login,
+  move?: MoveLeader,
+): Services {
   const kv = new KvService(store);
   const lease = new LeaseService(store);
   const cluster = new ClusterService(store, scheme);
   const maintenance = new MaintenanceService(store, reports, move);
-  const auth = new AuthService(store);
+  const auth = new AuthService(store, login);
   const lock = new LockService(store);
   const election = new ElectionService(store);
   return {
@@ -70,7 +77,7 @@ export function servicesOf(store: Store, scheme: "http" | "https", reports: Repo
     },
     "etcdserverpb.Auth": {
       AuthStatus: unary(() => auth.authStatus()),
-      Authenticate: unary(() => auth.authenticate()),
+      Authenticate: unary((request) => auth.authenticate(request)),
       UserList: unary(() => auth.emptyList()),
       RoleList: unary(() => auth.emptyList()),
     },

@@ -1,11 +1,14 @@
 /**
- * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access is opt-in, because every
- * program that reaches the API server has all rights of its key.
+ * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access needs a check, because every
+ * program that gets in has all rights of its key.
  */
+import { readFileSync } from "node:fs";
 import { Command, Option } from "commander";
 import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
 import { loadEtcd } from "../../apps/etcd/index.ts";
 import { newestFile } from "../../client/files/known-cluster.ts";
+import { refuseReadable } from "../../platform/key-file-access.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { isLoopback } from "../../platform/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -29,6 +32,9 @@ type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn" | "moveLe
 interface EtcdOptions {
   readonly listen: Address;
   readonly allowRemote?: true;
+  readonly allowAnyone?: true;
+  readonly passwordFile?: string;
+  readonly user?: string;
   readonly tlsCert?: string;
   readonly tlsKey?: string;
   readonly tlsClientCa?: string;
@@ -43,7 +49,13 @@ export function etcdCommand(io: Io): Command {
         .argParser(addressParser("127.0.0.1:2379"))
         .default({ host: "127.0.0.1", port: 2379 }, "127.0.0.1:2379"),
     )
-    .option("--allow-remote", "allow an address that other machines can reach")
+    .option(
+      "--allow-remote",
+      "allow an address that other machines can reach; needs --password-file or --tls-client-ca",
+    )
+    .option("--allow-anyone", "with --allow-remote: serve every caller, without a password or a client certificate")
+    .option("--password-file <file>", "require the password in this file, of at least 16 characters")
+    .option("--user <name>", "with --password-file: the user name (default: root)")
     .option("--tls-cert <file>", "serve TLS with this certificate (PEM)")
     .option("--tls-key <file>", "private key for the certificate (PEM)")
     .option("--tls-client-ca <file>", "require client certificates signed by this CA (PEM)")
@@ -54,8 +66,8 @@ export function etcdCommand(io: Io): Command {
         notes:
           "etcd clients connect to this address as they would to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
           "Responses are verified against several replicas, so they are correct even if some replicas lie. Every etcd client gets all\n" +
-          "rights of this command's client key; user names and passwords are not checked. Remote access therefore requires\n" +
-          "--allow-remote, which you should combine with --tls-client-ca. With --admin-key, any client that can connect can also move the\n" +
+          "rights of this command's client key. Without --password-file or --tls-client-ca, so does every user of this machine, and\n" +
+          "a login fails as in an etcd without authentication. With --admin-key, any client that gets in can also move the\n" +
           "leader (etcdctl move-leader ID); the keys are used for nothing else. The command runs until Ctrl-C.",
         examples: ["kv etcd", "kv etcd --listen 127.0.0.1:12379"],
       }),
@@ -79,14 +91,41 @@ export function etcdCommand(io: Io): Command {
 }
 
 /** @throws CommandExit (usage) */
-function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: EtcdOptions): ListenOptions {
-  if (!allowRemote && !isLoopback(listen.host)) {
-    const risk = "any machine that can reach it would have all rights of this client's key";
-    throw usageError(`${listen.host} is not a loopback address, and ${risk}; allow this with --allow-remote`);
+function listenOptions(options: EtcdOptions): ListenOptions {
+  const { listen, allowRemote, allowAnyone, passwordFile, tlsCert, tlsKey, tlsClientCa } = options;
+  const isGuarded = passwordFile !== undefined || tlsClientCa !== undefined;
+  if (allowAnyone && isGuarded)
+    throw usageError("--allow-anyone cannot be used with --password-file or --tls-client-ca");
+  if (!isLoopback(listen.host) && !(allowRemote && (isGuarded || allowAnyone))) {
+    const risk = "whoever gets in has all rights of this client's key";
+    const todo = "use --allow-remote with --password-file or --tls-client-ca, or with --allow-anyone to check nobody";
+    throw usageError(`${listen.host} is not a loopback address, and ${risk}; ${todo}`);
   }
-  if (tlsCert === undefined && tlsKey === undefined && tlsClientCa === undefined) return listen;
+  const plain = { ...listen, user: userOf(options) };
+  if (tlsCert === undefined && tlsKey === undefined && tlsClientCa === undefined) return plain;
   if (tlsCert === undefined || tlsKey === undefined) throw usageError("TLS needs both --tls-cert and --tls-key");
-  return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
+  return { ...plain, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
+}
+
+/** @throws CommandExit (usage); QuorateError KEY_FILE_PERMISSIONS */
+function userOf({ user, passwordFile }: EtcdOptions): ListenOptions["user"] {
+  if (passwordFile === undefined) {
+    if (user === undefined) return undefined;
+    throw usageError("--user can be used only with --password-file");
+  }
+  if (user === "") throw usageError("--user is empty");
+  let password: string;
+  try {
+    password = readFileSync(passwordFile, "utf8").replace(/\r?\n$/, "");
+  } catch (error) {
+    throw usageError(`--password-file ${passwordFile} cannot be read ${systemCause(error)}`);
+  }
+  refuseReadable(passwordFile);
+  // Guesses are not throttled, so the length must defeat them.
+  if (/^.{16,}$/.test(password)) return { name: user ?? "root", password };
+  throw usageError(
+    `${passwordFile} must hold one line of at least 16 characters; generate one with: openssl rand -hex 32`,
+  );
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Options and help of `kv party found`. The implementation in cli/party/ is loaded on demand. */
 import { Command, Option } from "commander";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
 import { DEFAULT_DIRECTORY, globalsOf, helpTail } from "../input/globals.ts";
@@ -31,11 +32,18 @@ export function foundCommand(io: Io): Command {
       ),
     )
     .option("--quota <size>", "the default quota of each party, such as 1GiB; needs level 7", parseSize)
+    .option("--no-quota", "let each party store any amount; several parties must choose this or --quota")
+    .addOption(
+      number("--level <level>", "accept this lower level, which an older party file causes", {
+        min: 0,
+        max: LEVEL_NEWEST,
+      }),
+    )
     .addOption(
       choice("--mode <mode>", "bft (the default): tolerates Byzantine replicas; cft: only crashes", ["bft", "cft"]),
     )
     .addOption(
-      number("--faults <f>", "number of faulty replicas to tolerate (default: as many as possible)", {
+      number("--faults <f>", "number of faulty replicas to tolerate (default: as many as possible, and at least 1)", {
         min: 0,
         max: ADMINISTRATORS_MAX,
       }),
@@ -76,7 +84,7 @@ export function foundCommand(io: Io): Command {
           "whoever delivered the files does not control. If the fingerprints differ, compare charter.json, and run the command again:\n" +
           "it overwrites its earlier output unless the replica has started. With the same input it only restores missing files.\n" +
           "--from-snapshot founds a new cluster after more than f replicas are lost. Every party needs the same file and a new DIR. Mode,\n" +
-          "fault model and signed requests default to those of the old cluster. The command reports what the file proves.",
+          "fault model, signed requests and required encryption are inherited. The command reports what the file proves.",
         json:
           '{"directory","cluster","fingerprint","clusterId","written":"founded"|"unchanged"|"replaced","replica",' +
           '"parties":[{"replica","name","host","clientPort","peerPort","keys":{"replica","admin","client"}}],"settings","warnings"}; ' +
@@ -84,7 +92,7 @@ export function foundCommand(io: Io): Command {
           '"keptNames":[{"key","name"}]',
         examples: [
           "kv party found --dir q --quota 1GiB bob.party.json carol.party.json dave.party.json",
-          "kv party found --dir q --fault-model malicious --clients all bob.party.json carol.party.json dave.party.json",
+          "kv party found --dir q --no-quota --fault-model malicious --clients all bob.party.json carol.party.json dave.party.json",
           "kv party found --dir q --from-snapshot backup.qsnap --cluster cluster.json --keep *.party.json",
         ],
       }),

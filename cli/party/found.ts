@@ -3,7 +3,6 @@
 import { join } from "node:path";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -31,7 +30,7 @@ import { formatBytes, tableText } from "../terminal/text.ts";
 import { gatherParties } from "./own-party.ts";
 import { type Refounding, refoundingOf } from "./refounding.ts";
 import { refoundingJson, refoundingLines, refoundingSteps, refoundingWarnings } from "./refounding-text.ts";
-import { type FoundOptions, levelWarnings, settingsOf, settingsWarnings } from "./settings.ts";
+import { type FoundOptions, settingsOf, settingsWarnings } from "./settings.ts";
 import { type Written, writeFounding } from "./write-founding.ts";
 
 /** @throws QuorateError CONFIG_*, KEY_FILE_*, INVALID_ARGUMENT, DIRECTORY_EXISTS, SNAPSHOT_INVALID; CommandExit */
@@ -49,7 +48,12 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
   const { dir: directory, mirrored } = options;
   const { parties, own } = gatherParties(directory, files);
   const old = await refoundingFor(io, globals, options, parties);
-  const settings = settingsOf(parties, options, old?.inherited ?? {});
+  const settings = settingsOf(parties, options, old?.inherited ?? null);
+  const quota = settings.quotaBytes ?? old?.contents.rules?.quotas.find(({ party }) => party === EVERY_PARTY)?.bytes;
+  if (options.quota === false && quota !== undefined)
+    throw usageError(
+      "the snapshot has a default quota; omit --no-quota, and change the quota later with kv rule quota",
+    );
   refuseUnmirrorable(mirrored, settings.mode);
   const charter = charterOf(nodeCrypto, parties, { settings, ...old?.inCharter });
   const file = charteredClusterFile(nodeCrypto, charter);
@@ -59,14 +63,7 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
   const written = await writeFounding({ directory, charter, replica, snapshot: options.snapshot, mirrored });
   const rows = parties.map((party) => rowOf(party, idOf(party))).sort((a, b) => a.replica - b.replica);
   const fingerprint = fingerprintOf(cluster);
-  const warnings = [
-    ...(old ? refoundingWarnings(old, parties) : []),
-    ...levelWarnings(parties, settings.level, old?.summary.level),
-    ...settingsWarnings(parties.length, settings),
-  ];
-  const quota = settings.quotaBytes ?? old?.contents.rules?.quotas.find(({ party }) => party === EVERY_PARTY)?.bytes;
-  if (quota === undefined && settings.level >= SINCE.rules && settings.clients !== "open")
-    warnings.push("there is no default quota, so one party can fill every replica's disk and memory; add --quota SIZE");
+  const warnings = [...(old ? refoundingWarnings(old, parties) : []), ...settingsWarnings(parties.length, settings)];
   if (settings.clients === "none" && isPublicKeyFile(join(directory, ADMIN_PUBLIC_FILE)))
     warnings.push(`${NO_CLIENTS_WARNING}; if no party has an admin.key, the cluster can never be changed`);
   if (format === "json") {

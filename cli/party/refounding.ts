@@ -5,7 +5,7 @@
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import { CLIENTS_MAX, GRANT_PREFIXES_MAX } from "../../protocol/base/limits.ts";
+import { CLIENTS_DEFAULT, CLIENTS_MAX, GRANT_PREFIXES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Charter } from "../../protocol/governance/charter.ts";
@@ -50,13 +50,20 @@ export function refoundingOf(
     ...{ unproven: options.unproven === true, formerView: options.formerView === true },
   };
   const rotation = faultModel === "malicious" ? { rotation: rotationOf(clusterFile) } : {};
-  const always = { mode, faultModel, signedRequests, ...rotation };
+  const strength = { level: old.summary.level, f: view.f, threshold: view.administratorThreshold };
+  const always = { mode, faultModel, signedRequests, ...rotation, ...strength };
   const { open, maxClients, history, clientsMustEncrypt } = old.contents.settings;
   const clients = options.clients ?? (open && options.keep ? "open" : "own");
   // An open cluster keeps no names: it accepts revoked keys, which could then write as their former party.
   const names = hasRules && clients !== "open" ? namesToKeep(old, null, new Set()) : [];
   const inCharter = { snapshot, formerNames: some(names) };
-  if (!options.keep) return { ...old, file, inherited: always, inCharter, keptClients: null };
+  if (!options.keep) {
+    const inherited = { ...always, maxClients: Math.max(Math.min(maxClients, CLIENTS_DEFAULT), parties.length) };
+    const kept = clientsMustEncrypt
+      ? { kept: { clients: [], grants: [], names: [], history, clientsMustEncrypt } }
+      : {};
+    return { ...old, file, inherited, inCharter: { ...inCharter, ...kept }, keptClients: null };
+  }
   const dropped = droppedIds(old, options.dropClient ?? []);
   const stays = ({ id }: ListedClient): boolean => !dropped.has(latin1(id));
   const granted = clientsWithRights(old).filter((client) => stays(client) && !isAdded(client));
@@ -78,7 +85,6 @@ export function refoundingOf(
   const inherited: InheritedSettings = {
     ...always,
     clients,
-    threshold: view.administratorThreshold,
     // Leave room for each party's new client.
     maxClients: Math.min(Math.max(maxClients, keptClients.length + parties.length), CLIENTS_MAX),
   };

@@ -19,7 +19,9 @@ export interface FoundOptions {
   readonly dir: string;
   readonly threshold?: number;
   readonly clients?: CharterSettings["clients"];
-  readonly quota?: number;
+  /** False with --no-quota. */
+  readonly quota?: number | false;
+  readonly level?: number;
   readonly mode?: Mode;
   readonly faults?: number;
   readonly faultModel?: FaultModel;
@@ -35,20 +37,34 @@ export interface FoundOptions {
 
 export const RULES_LEVEL = `level ${SINCE.rules}, but a party file supports only a lower level; recreate that file with a later release`;
 
-export type InheritedSettings = Partial<Omit<CharterSettings, "level" | "f">>;
+export type InheritedSettings = Partial<Omit<CharterSettings, "quotaBytes">>;
 
 /** @throws CommandExit (usage) */
-export function settingsOf(parties: readonly Party[], options: FoundOptions, old: InheritedSettings): CharterSettings {
+export function settingsOf(
+  parties: readonly Party[],
+  options: FoundOptions,
+  snapshot: InheritedSettings | null,
+): CharterSettings {
+  const old = snapshot ?? {};
   const n = parties.length;
+  const quotaBytes = options.quota === false ? undefined : options.quota;
   const level = Math.min(...parties.map(({ file }) => file.level));
   if (level > LEVEL_NEWEST) throw usageError(`the parties are at level ${level}, which needs a later release of kv`);
-  if (level < SINCE.rules && options.quota !== undefined) throw usageError(`--quota needs ${RULES_LEVEL}`);
+  if (level < SINCE.rules && quotaBytes !== undefined) throw usageError(`--quota needs ${RULES_LEVEL}`);
+  refuseLoweredLevel(parties, { level, asked: options.level, former: old.level ?? 0 });
   const mode = options.mode ?? old.mode ?? "bft";
   const f = options.faults ?? faultsTolerated({ n, mode });
   if (f > faultsTolerated({ n, mode })) {
     throw usageError(`--faults ${f} needs ${replicasFor({ f, mode })} parties in ${mode} mode; there are ${n}`);
   }
-  const threshold = options.threshold ?? old.threshold ?? quorumOf({ n, f, mode });
+  const wanted = Math.max(old.f ?? 0, 1);
+  if (options.faults === undefined && f < wanted) {
+    const why = `f=${wanted} needs ${replicasFor({ f: wanted, mode })} parties in ${mode} mode, and there are ${n}`;
+    throw usageError(`${why}; add the missing party files, or accept f=${f} with --faults ${f}`);
+  }
+  // A kept threshold that f parties reach alone, such as a single owner's, would hand the cluster to them.
+  const isKept = options.keep && (old.threshold ?? 0) > Math.max(f, 1);
+  const threshold = options.threshold ?? Math.max(old.threshold ?? 0, isKept ? 0 : quorumOf({ n, f, mode }));
   if (threshold > n) throw usageError(`${n} parties cannot give ${threshold} approvals; choose a lower --threshold`);
   const faultModel = options.faultModel ?? old.faultModel ?? "plain";
   const malicious = faultModel === "malicious";
@@ -56,33 +72,41 @@ export function settingsOf(parties: readonly Party[], options: FoundOptions, old
   if (!malicious && options.rotation !== undefined) {
     throw usageError("--rotation can be used only with --fault-model malicious");
   }
+  const clients = options.clients ?? old.clients ?? "own";
+  // A snapshot brings its own quotas, or the lack of them.
+  if (options.quota === undefined && !snapshot && n > 1 && level >= SINCE.rules && clients !== "open") {
+    const why = "without a quota, one party can fill every replica's disk and memory";
+    throw usageError(`${why}; add --quota SIZE, such as 1GiB, or --no-quota`);
+  }
   return {
     ...{ level, mode, f, threshold, faultModel },
     ...(malicious ? { rotation: options.rotation ?? old.rotation ?? ROTATION_DEFAULT } : {}),
     signedRequests: malicious || (options.signedRequests ?? old.signedRequests ?? false),
     maxClients: old.maxClients ?? CLIENTS_DEFAULT,
-    clients: options.clients ?? old.clients ?? "own",
-    ...(options.quota === undefined ? {} : { quotaBytes: options.quota }),
+    clients,
+    ...(quotaBytes === undefined ? {} : { quotaBytes }),
   };
 }
 
 /** The lowest party file decides the level, so one party could make the others give up protections unnoticed. */
-export function levelWarnings(parties: readonly Party[], level: number, snapshotLevel = 0): string[] {
-  const expected = Math.min(Math.max(snapshotLevel, ...parties.map(({ file }) => file.level)), LEVEL_NEWEST);
-  if (level >= expected) return [];
+function refuseLoweredLevel(
+  parties: readonly Party[],
+  { level, asked, former }: { level: number; asked: number | undefined; former: number },
+): void {
+  if (asked === level) return;
+  if (asked !== undefined) throw usageError(`--level ${asked}: the party files give level ${level}`);
+  const expected = Math.min(Math.max(former, ...parties.map(({ file }) => file.level)), LEVEL_NEWEST);
+  if (level >= expected) return;
   const names = parties.filter(({ file }) => file.level === level).map(({ name }) => name);
-  return [
-    `the cluster starts at level ${level} instead of ${expected}, without the protections of later levels, because the party file of ${names.sort().join(", ")} supports no more; recreate that file with a later release, or run kv view upgrade later`,
-  ];
+  const why = `the party file of ${names.sort().join(", ")} lowers the level from ${expected} to ${level}`;
+  throw usageError(
+    `${why}; recreate that file with a later release, or give up the later levels' protections with --level ${level}`,
+  );
 }
 
+/** The risks of settings that the options or the snapshot chose. */
 export function settingsWarnings(n: number, { mode, f, threshold, clients }: CharterSettings): string[] {
   const warnings: string[] = [];
-  if (f === 0) {
-    const least = replicasFor({ f: 1, mode });
-    const why = n < least ? `; that requires ${least} parties, and there are ${n}: is a party file missing?` : "";
-    warnings.push(`the cluster tolerates no faulty replica (f=0)${why}`);
-  }
   if (mode === "cft") warnings.push("in cft mode, one party whose replica lies can falsify everything");
   if (n > 1 && threshold <= Math.max(f, 1)) {
     const who = threshold === 1 ? "each party" : `${threshold} faulty parties`;

@@ -160,7 +160,7 @@ test.skipIf(isSkipped)(
     }
     const install = documented("q/charter.json");
     for (const { name, sh } of parties) {
-      await sh(`kv party found --dir q ${mail}/*.party.json\n${install}`);
+      await sh(`kv party found --dir q --quota 1GiB ${mail}/*.party.json\n${install}`);
       if (name !== "alice") continue;
       const alone = await podOf("quorate-0", name);
       await expect.poll(() => alone.container?.program.stdout).toContain("ready replica=0");

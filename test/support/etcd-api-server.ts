@@ -1,5 +1,8 @@
 /** `kv etcd` as a process of its own, and etcd's command line. */
+
 import { execFileSync, spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { Client, type ClientDuplexStream, credentials } from "@grpc/grpc-js";
 import { Etcd3, type IOptions } from "etcd3";
 import type Long from "long";
@@ -7,6 +10,7 @@ import type { Type } from "protobufjs";
 import { onTestFinished } from "vitest";
 import { loadDefinitions } from "../../apps/etcd/definitions/load.ts";
 import type { TestCluster } from "./cluster.ts";
+import { temporaryFolder } from "./cluster.ts";
 import { compiled, type Ended, Program } from "./programs.ts";
 
 const READY_MS = 60_000;
@@ -28,6 +32,15 @@ export async function startApiServer(
   onTestFinished(async () => void (await program.kill("SIGTERM")));
   const ready = await program.line((line) => line.startsWith("ready http"), READY_MS);
   return { address: new URL(ready.slice("ready ".length)).host, program };
+}
+
+export const PASSWORD = "0123456789abcdef";
+
+/** The options with which the API server requires root's `PASSWORD`. */
+export function withPassword(): string[] {
+  const file = join(temporaryFolder(), "password");
+  writeFileSync(file, `${PASSWORD}\n`, { mode: 0o600 });
+  return ["--password-file", file];
 }
 
 /** A connection of npm's etcd3, closed with the test. */

@@ -75,7 +75,16 @@ export function quorateSystem(dist: string, { folder, port, processes }: Place):
     dataFolder,
     connect,
     async create() {
-      await processes.run(process.execPath, [program, "init", "--dir", folder, "--base-port", String(port)]);
+      await processes.run(process.execPath, [
+        program,
+        "init",
+        "--clients",
+        "open",
+        "--dir",
+        folder,
+        "--base-port",
+        String(port),
+      ]);
       await kv("client-key", identity);
     },
     start: (id) => serve(id, join(folder, `replica-${id}`)),

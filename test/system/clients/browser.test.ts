@@ -61,7 +61,8 @@ async function shown(
   code: string,
   options: { https: boolean; host?: string; replicas?: MadeCertificate },
 ): Promise<string> {
-  const script = await bundled(`${REPORT_ERROR}\n${code}\n${REPORT}`);
+  const key = JSON.stringify(readFileSync(join(cluster.directory, "client.key"), "utf8"));
+  const script = await bundled(`${REPORT_ERROR}\nwindow.prompt = () => ${key};\n${code}\n${REPORT}`);
   const file = JSON.parse(readFileSync(cluster.clusterPath, "utf8"));
   const members = file.members.map((member: object) => ({ ...member, host: options.host ?? "127.0.0.1" }));
   let report: (text: string) => void = () => undefined;
@@ -117,7 +118,7 @@ test("the browser guide's programs run over http and through https proxies, and 
   skip,
 }) => {
   skip(MISSING !== null, MISSING ?? "");
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start({ clients: "listed" });
   expect(await shown(cluster, plain, { https: false })).toBe("hello from a browser");
   expect(await shown(cluster, proxied, { https: true })).toBe("hello from a browser");
   const refused = await shown(cluster, plain, { https: true, host: HOST });
@@ -139,7 +140,7 @@ test("an https page connects directly to replicas over TLS, also after their cer
     copyFileSync(certFile, tls.certFile);
   };
   use(first);
-  const cluster = await TestCluster.start({ settings: { tls } });
+  const cluster = await TestCluster.start({ clients: "listed", settings: { tls } });
   const page = { https: true, host: HOST };
   expect(await shown(cluster, secure, { ...page, replicas: first })).toBe("hello over https");
   use(second);

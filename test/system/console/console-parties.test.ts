@@ -41,6 +41,7 @@ async function founded(...options: string[]) {
       "--dir",
       at(party),
       ...PARTIES.map((each) => at(each, `${each}.party.json`)),
+      ...(options.includes("--quota") ? [] : ["--no-quota"]),
       ...options,
     );
     const config = at(party, "node.yaml");

@@ -109,7 +109,7 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   await browser.press("Parties");
   await browser.shows(/The cluster has 4 replicas[\s\S]*kv name set 0=NAME[\s\S]*One administrator decides alone/);
   await browser.press("Grants");
-  await browser.shows(/This cluster is open/);
+  await browser.shows(/everything/);
   await open("config/limit");
   await browser.shows(/config\/limit\s+revision \d+/);
 

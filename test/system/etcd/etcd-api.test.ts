@@ -9,8 +9,10 @@ import {
   ETCDCTL_MISSING,
   etcdctl,
   openWatches,
+  PASSWORD,
   startApiServer,
   startEtcdctl,
+  withPassword,
 } from "../../support/etcd-api-server.ts";
 import { eventually } from "../../support/eventually.ts";
 
@@ -18,8 +20,8 @@ const sharedCluster = TestCluster.shared(ANY_SIZE);
 
 test("kv etcd serves npm's etcd3 client: reads, writes, transactions, watches, leases, locks and elections", async () => {
   const cluster = await sharedCluster();
-  const apiServer = await startApiServer(cluster);
-  const etcd = connectEtcd3(apiServer, { auth: { username: "root", password: "any" } });
+  const apiServer = await startApiServer(cluster, 0, withPassword());
+  const etcd = connectEtcd3(apiServer, { auth: { username: "root", password: PASSWORD } });
 
   await etcd.put("user/ada").value("1");
   await etcd.put("user/bob").value("2");

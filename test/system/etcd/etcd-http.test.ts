@@ -50,10 +50,11 @@ test("kv etcd serves the JSON API over HTTP/1.1, HTTP/2 and WebSocket, and rejec
   const noKey = { status: 400, body: { message: "etcdserver: key is not provided" } };
   expect(await ask("/v3/kv/range", {})).toMatchObject(noKey);
   expect(await ask("/v3/kv/range", { key }, { origin: "http://example.test" })).toMatchObject({ status: 403 });
-  const { token } = (await ask("/v3/auth/authenticate", { name: "root", password: "any" })).body as { token: string };
-  for (const authorization of [token, "a token of another server"]) {
-    expect(await ask("/v3/kv/range", { key }, { authorization })).toMatchObject({ body: { count: "1" } });
-  }
+  const off = { status: 400, body: { message: "etcdserver: authentication is not enabled" } };
+  expect(await ask("/v3/auth/authenticate", { name: "root", password: "any" })).toMatchObject(off);
+  expect(await ask("/v3/kv/range", { key }, { authorization: "a token of another server" })).toMatchObject({
+    body: { count: "1" },
+  });
   expect(await ask("/v3/kv/other", {})).toMatchObject({ status: 404 });
   const unserved = { status: 501, body: { message: expect.stringContaining("kv client grant") } };
   expect(await ask("/v3/auth/user/add", {})).toMatchObject(unserved);

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { background, lacks } from "../../support/control-plane.ts";
-import { startApiServer } from "../../support/etcd-api-server.ts";
+import { PASSWORD, startApiServer, withPassword } from "../../support/etcd-api-server.ts";
 import { eventually } from "../../support/eventually.ts";
 import { blocksOf, type Step, stepsOf } from "../../support/pages.ts";
 import { variants } from "../../support/soak.ts";
@@ -19,9 +19,8 @@ const LONG = { timeout: 600_000 };
 const sharedCluster = TestCluster.shared({ replicas: 1 });
 
 /** Follows the page in an empty folder. Only the port differs. */
-async function reader() {
-  const { address } = await startApiServer(await sharedCluster());
-  const cwd = temporaryFolder();
+async function reader(cwd = temporaryFolder(), options: readonly string[] = []) {
+  const { address } = await startApiServer(await sharedCluster(), 0, options);
   const withPort = (text: string): string => text.replaceAll("2379", address.split(":")[1] ?? "");
   return {
     save: (name: string, text: string): void => writeFileSync(join(cwd, name), withPort(text)),
@@ -50,21 +49,23 @@ test.skipIf(lacks("the example for curl", "curl"))("the curl example runs agains
 });
 
 for (const [language, tool, file, option, credentials] of variants(
-  [["go", "go", "main.go", "Endpoints:", 'Username: "root", Password: "any", ']],
-  [["python", "python3", "example.py", "host=", 'username="root", password="any", ']],
+  [["go", "go", "main.go", "Endpoints:", `Username: "root", Password: "${PASSWORD}", `]],
+  [["python", "python3", "example.py", "host=", `username="root", password="${PASSWORD}", `]],
 )) {
   test.skipIf(lacks(`the example for ${language}`, tool))(
     `the ${language} example runs against kv etcd as documented`,
     LONG,
     async () => {
-      const { save, follow } = await reader();
+      const cwd = temporaryFolder();
+      const { save, follow } = await reader(cwd);
       const source = blocksOf(PAGE, language).join("");
       save(file, source);
       for (const step of STEPS[language]) await follow(step);
 
       expect(source).toContain(option);
-      save(file, source.replace(option, credentials + option));
-      await follow(STEPS[language].at(-1) as Step);
+      const guarded = await reader(cwd, withPassword());
+      guarded.save(file, source.replace(option, credentials + option));
+      await guarded.follow(STEPS[language].at(-1) as Step);
     },
   );
 }

@@ -28,7 +28,7 @@ async function founded(names: readonly string[], ...options: string[]) {
   const home = (id: number): string => join(folder, "cluster", `replica-${id}`);
   for (const [id, name] of names.entries()) await initParty(name, { dir: home(id), port: port + 10 * id });
   const files = names.map((name, id) => join(home(id), `${name}.party.json`));
-  for (const id of names.keys()) await ok("party", "found", "--dir", home(id), ...files, ...options);
+  for (const id of names.keys()) await ok("party", "found", "--dir", home(id), ...files, "--no-quota", ...options);
   for (const name of ["cluster.json", "client.key"]) copyFileSync(join(home(0), name), join(folder, "cluster", name));
   const cluster = TestCluster.over(folder);
   return { cluster, port, run: (...args: string[]) => ok("--cluster", cluster.clusterPath, ...args) };
@@ -108,7 +108,7 @@ test(
 test(
   "a new party's replica joins a cluster that has had no writes yet",
   async () => {
-    const { cluster, port, run } = await founded(["alice"], "--fault-model", "malicious");
+    const { cluster, port, run } = await founded(["alice"], "--faults", "0", "--fault-model", "malicious");
     await cluster.startAll();
     await initParty("bob", { dir: cluster.home(1), port: port + 10 }, "--join", "--cluster", cluster.clusterPath);
     await cluster.startOne(1);

@@ -51,8 +51,9 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
         made.push(await holder.json(`${init(name, port + 10 * made.length)} ${KEY}`));
         expect(holder.sh("ls q")).toMatch(/^admin.pub\n/);
       }
-      const found = `party found ${made.map(({ partyFile }) => partyFile).join(" ")}`;
-      const { fingerprint } = await released(`${found} --dir q`);
+      const files = made.map(({ partyFile }) => partyFile).join(" ");
+      const { fingerprint, settings } = await released(`party found ${files} --dir q`);
+      const found = `party found ${files} --no-quota --level ${settings.level}`;
       expect((await bob.kv(`${found} --dir ~/q --clients none`)).err).toContain("cannot connect");
       for (const holder of [bob, carol, dave])
         expect(await holder.json(`${found} --dir ~/q`)).toMatchObject({ fingerprint });

@@ -126,7 +126,7 @@ test.skipIf(!possible)(
     const steps = readFileSync(join(ROOT, "docs/quorate.service"), "utf8").match(/(?<=^# {5})\S.*/gm) ?? [];
     for (const command of [
       `kv party init alice --host ${alice.host} --base-port ${await freeBasePort(1)} --dir q`,
-      "kv party found --dir q q/alice.party.json",
+      "kv party found --dir q --faults 0 q/alice.party.json",
       ...steps.map((step) => step.replaceAll("/var/lib/quorate", state)),
       `chown -R ${NOBODY}:${NOBODY} ${state}`,
     ]) {

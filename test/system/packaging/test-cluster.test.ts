@@ -62,7 +62,7 @@ test.each([
 });
 
 test("the SDK and kv wait for a cluster that they know only from variables, which kv lock and kv watch pass on", async () => {
-  const cluster = await start({ replicas: 1, clients: "listed" });
+  const cluster = await start({ replicas: 1 });
   const env = {
     KV_CLUSTER_DATA: readFileSync(cluster.clusterFile, "utf8"),
     KV_IDENTITY_DATA: readFileSync(cluster.env.KV_IDENTITY, "base64"),

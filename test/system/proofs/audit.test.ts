@@ -193,7 +193,7 @@ test.skipIf(process.platform !== "linux")(
     const env = { KV_CLUSTER: "q/cluster.json", KV_OUTPUT: "json" };
     const must = async (command: string) => linesOf(await alice.run(command, env));
     await must(`kv party init alice --host ${alice.host} --base-port ${await freeBasePort(1)} --dir q`);
-    await must("kv party found q/alice.party.json --dir q --clients all");
+    await must("kv party found q/alice.party.json --dir q --faults 0 --clients all");
     await alice.start("kv-server --config q/node.yaml").line((line) => line.startsWith("ready"), WAIT_MS);
     await must("kv put greeting hello");
     await must("kv audit follow archive --once");

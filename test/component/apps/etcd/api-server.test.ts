@@ -2,7 +2,7 @@
 /** Who may connect to the etcd API (docs/guides/etcd-api.md), on real sockets over fake replicas. */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, Socket } from "node:net";
 import { join } from "node:path";
@@ -11,9 +11,11 @@ import { type ApiServer, serveEtcd } from "../../../../apps/etcd/api-server.ts";
 import { type TlsFiles, tlsServer } from "../../../../apps/etcd/certificates.ts";
 import { status } from "../../../../apps/etcd/errors.ts";
 import { frameOf } from "../../../../apps/etcd/grpc-frames.ts";
+import type { User } from "../../../../apps/etcd/login.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { temporaryFolder } from "../../../support/cluster.ts";
+import { kv as run } from "../../../unit/cli/streams.ts";
 import { opened } from "../../../unit/client/fixture.ts";
 import { serviceCluster } from "../../../unit/client/real-store.ts";
 
@@ -28,10 +30,10 @@ function issueCertificate(): TlsFiles {
   return { cert: join(cwd, "cert"), key: join(cwd, "key") };
 }
 
-async function serve(tls: TlsFiles): Promise<ApiServer> {
+async function serve(tls?: TlsFiles, user?: User): Promise<ApiServer> {
   const clock = systemClock();
   const kv = await opened(serviceCluster(clock).cluster, clock);
-  const server = await serveEtcd(kv, { host, port: 0, tls, warn, connect: async () => kv, ask: async () => [] });
+  const server = await serveEtcd(kv, { host, port: 0, tls, user, warn, connect: async () => kv, ask: async () => [] });
   onTestFinished(async () => {
     await server.close();
     await kv.close();
@@ -78,4 +80,41 @@ test("the etcd API's TLS server closes a connection whose handshake has timed ou
     socket,
   );
   expect(socket.destroyed).toBe(true);
+});
+
+const USER = { name: "root", password: "0123456789abcdef" };
+
+async function post({ url }: ApiServer, path: string, body: object, headers: Record<string, string> = {}) {
+  const response = await fetch(`${url}/v3/${path}`, { method: "POST", body: JSON.stringify(body), headers });
+  return { status: response.status, text: await response.text() };
+}
+
+test("with a password, the etcd API serves only calls that have its token, which all its servers accept", async () => {
+  const tls = issueCertificate();
+  const [plain, secure] = [await serve(undefined, USER), await serve(tls, USER)];
+  for (const wrong of [{}, { ...USER, password: "other" }, { ...USER, name: "other" }])
+    expect((await post(plain, "auth/authenticate", wrong)).text).toContain("authentication failed");
+  const { token } = JSON.parse((await post(plain, "auth/authenticate", USER)).text);
+  const key = btoa("a");
+  for (const path of ["kv/range", "kv/put", "watch"]) {
+    expect((await post(plain, path, { key })).text).toContain("user name is empty");
+    expect((await post(plain, path, { key }, { authorization: "other" })).status).toBe(401);
+  }
+  expect((await post(plain, "kv/range", { key }, { authorization: token })).status).toBe(200);
+  expect(await listMembers(secure, tls)).toBe(status.INVALID_ARGUMENT);
+  expect(await listMembers(secure, tls, { token: "other" })).toBe(status.UNAUTHENTICATED);
+  expect(await listMembers(secure, tls, { token })).toBe(status.OK);
+});
+
+test.for([
+  ["--listen 0.0.0.0:0 --allow-remote", /--password-file or --tls-client-ca, or with --allow-anyone/],
+  ["--listen 0.0.0.0:0 --allow-anyone", /use --allow-remote/],
+  ["--allow-anyone --password-file FILE", /cannot be used with/],
+  ["--user root", /only with --password-file/],
+  ["--password-file FILE", /at least 16 characters/],
+] as const)("kv etcd %s is refused before it listens", async ([options, why]) => {
+  const file = join(temporaryFolder(), "password");
+  writeFileSync(file, "\n", { mode: 0o600 });
+  const { code, err } = await run(["etcd", ...options.replace("FILE", file).split(" ")]);
+  expect([code, err]).toEqual([2, expect.stringMatching(why)]);
 });

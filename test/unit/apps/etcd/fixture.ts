@@ -7,6 +7,7 @@ import { partsOf } from "../../../../apps/etcd/encoded-entries.ts";
 import { etcdErrorOf } from "../../../../apps/etcd/errors.ts";
 import { jsonOf, messageOf } from "../../../../apps/etcd/json-messages.ts";
 import { Leader } from "../../../../apps/etcd/leader.ts";
+import { Login } from "../../../../apps/etcd/login.ts";
 import { Monitoring } from "../../../../apps/etcd/monitoring.ts";
 import { type ReplicaReport, Reports } from "../../../../apps/etcd/reports.ts";
 import { routeOf, routesOf } from "../../../../apps/etcd/routes.ts";
@@ -83,7 +84,8 @@ export async function startApiServer(
   );
   const reports = new Reports(async () => reported);
   const leader = new Leader(store, clock);
-  const routes = routesOf(servicesOf(store, "http", reports), leader, store);
+  const login = new Login();
+  const routes = routesOf(servicesOf(store, "http", reports, login), leader, store, login);
   const monitoring = new Monitoring({ store, reports, leader, routes });
   const handlerOf = (path: string) => routeOf(routes, `/${path}`);
   return {

@@ -130,7 +130,9 @@ test("the etcd API server reports itself as the only member, and answers hash, s
   expect(await apiServer.call("etcdserverpb.Maintenance/Defragment")).toEqual({ header: null });
   expect(await apiServer.call("etcdserverpb.Auth/AuthStatus")).toMatchObject({ enabled: false });
   for (const user of [{}, { name: "root", password: "any" }]) {
-    expect(await apiServer.call("etcdserverpb.Auth/Authenticate", user)).toMatchObject({ token: "unchecked" });
+    await expect(apiServer.call("etcdserverpb.Auth/Authenticate", user)).rejects.toThrow(
+      "authentication is not enabled",
+    );
   }
   expect(await apiServer.call("grpc.health.v1.Health/Check")).toEqual({ status: 1 });
 });

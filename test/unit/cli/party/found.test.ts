@@ -144,9 +144,10 @@ describe("kv party found", () => {
     });
   });
 
-  test("warns that three parties tolerate no fault", async () => {
-    const { err } = await parties.found("alice", [parties.file("bob"), parties.file("carol")]);
-    expect(err).toMatch(/f=0\); that requires 4 parties, and there are 3/);
+  test("founds with three parties, which tolerate no fault, only with --faults 0", async () => {
+    const files = [parties.file("bob"), parties.file("carol")];
+    await expectRefused(/f=1 needs 4 parties .* there are 3; .* --faults 0/, files);
+    expect((await parties.found("alice", files, "--faults", "0")).code).toBe(0);
   });
 
   test.each([
@@ -161,7 +162,7 @@ describe("kv party found", () => {
 
 describe("running kv party found again", () => {
   test("replaces a cluster that never started, and keeps the operator's edits to node.yaml", async () => {
-    await parties.found("dave", [parties.file("alice")]);
+    await parties.found("dave", [parties.file("alice")], "--faults", "0");
     edit("dave", "node.yaml", "logLevel: info", "logLevel: warn # quiet");
     expect((await parties.foundWith("dave")).out).toMatch(/^replaced the previously founded cluster/);
     expect(text("dave", "node.yaml")).toMatch(/replica: 3\n.*logLevel: warn # quiet/s);
@@ -242,21 +243,22 @@ describe("during kv party found, an attacker who relays the party files", () => 
 
 describe("kv party found's validation of party files", () => {
   test("rejects a duplicate name, port or key, a bad host, a weak key, an old release, a --join file and over 16 parties", async () => {
+    const refuses = (why: RegExp, files: string[]) => expectRefused(why, files, "--faults", "0");
     const bob = parties.file("bob");
-    await expectRefused(/two different party files have the name bob/, [bob, forged({ name: "bob" })]);
+    await refuses(/two different party files have the name bob/, [bob, forged({ name: "bob" })]);
     const address = { host: "BOB.example", clientPort: 7001, peerPort: 1, adminPort: 2 };
-    await expectRefused(/bob and mallory use the same port/, [bob, forged({ address })]);
-    await expectRefused(/two of its ports/, [forged({ address: { ...address, peerPort: 2 } })]);
-    await expectRefused(/not a host name/, [forged({ address: { ...address, host: "a\u001b[2J" } })]);
+    await refuses(/bob and mallory use the same port/, [bob, forged({ address })]);
+    await refuses(/two of its ports/, [forged({ address: { ...address, peerPort: 2 } })]);
+    await refuses(/not a host name/, [forged({ address: { ...address, host: "a\u001b[2J" } })]);
     const twice = newIdentity(nodeCrypto);
-    await expectRefused(/lists the same key twice/, [forged({}, { admin: twice, client: twice })]);
-    await expectRefused(/weak key/, [forged({}, { replica: { boxKey: new Uint8Array(32) } })]);
-    await expectRefused(/made with --join/, [forged({ join: { clusterId: "ab".repeat(32), replica: 4 } })]);
+    await refuses(/lists the same key twice/, [forged({}, { admin: twice, client: twice })]);
+    await refuses(/weak key/, [forged({}, { replica: { boxKey: new Uint8Array(32) } })]);
+    await refuses(/made with --join/, [forged({ join: { clusterId: "ab".repeat(32), replica: 4 } })]);
     const many = Array.from({ length: 16 }, (_, at) => {
       copyFileSync(forged({ name: `p${at}` }), parties.folder.in(`p${at}`));
       return parties.folder.in(`p${at}`);
     });
-    await expectRefused(/at most 16 parties, not 17/, many);
+    await refuses(/at most 16 parties, not 17/, many);
     edit("bob", "bob.party.json", /"level": \d+/, '"level": 5');
     await expectRefused(/level: /);
   });

@@ -43,8 +43,18 @@ export class Parties {
     return this.of(dir, `${name}.party.json`);
   }
 
+  /** Adds --no-quota unless the options decide the quota. */
   found(dir: string, files: readonly string[] = NAMES.map((name) => this.file(name)), ...options: string[]) {
-    return kv(["party", "found", "--dir", this.folder.in(dir), ...files, ...options]);
+    const hasQuota = options.some((option) => /quota$|^--from-snapshot$/.test(option));
+    return kv([
+      "party",
+      "found",
+      "--dir",
+      this.folder.in(dir),
+      ...files,
+      ...options,
+      ...(hasQuota ? [] : ["--no-quota"]),
+    ]);
   }
 
   /** Founds with all four party files. */

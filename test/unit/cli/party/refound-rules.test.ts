@@ -88,11 +88,15 @@ async function refusal(dave: { level?: number; client?: Identity }, ...options: 
   return `${code} ${err}`;
 }
 
-test("kv party found --quota sets a default quota at revision 1, and omitting it prints a warning", async () => {
+test("kv party found --quota sets a default quota at revision 1, and only --no-quota omits it", async () => {
   const { executor, err } = await founded("--quota", "2MiB");
   expect([err, executor.revision, executor.governed.rules?.quotas]).toEqual(["", 1, [{ party: "*", bytes: 2 << 20 }]]);
-  const plain = await founded();
-  expect([plain.err, plain.executor.revision]).toEqual([expect.stringMatching(/no default quota/), 0]);
+  const files = ["bob", "carol", "dave"].map((name) => made.file(name));
+  const unasked = await kv(["party", "found", "--dir", copy().folder.in("alice"), ...files]);
+  expect(unasked).toMatchObject({ code: 2, err: expect.stringMatching(/add --quota SIZE.* or --no-quota/) });
+  expect(await refusal({}, ...from, "--no-quota")).toMatch(/^2 .*the snapshot has a default quota/);
+  const plain = await founded("--no-quota");
+  expect([plain.err, plain.executor.revision]).toEqual(["", 0]);
   expect(readFileSync(plain.parties.of("alice", "charter.json"), "utf8")).not.toMatch(/quota|former/);
 });
 
@@ -137,15 +141,16 @@ test("kv party found --from-snapshot --clients open drops former writers' names,
 });
 
 test("kv party found rejects quotas and write rules below protocol level 7, and reuse of another party's old client key", async () => {
-  expect(await refusal({ level: 6 })).toMatch(
-    /^0 kv: warning: the cluster starts at level 6 instead of 12, .* of dave .*\n$/,
-  );
+  expect(await refusal({ level: 6 })).toMatch(/^2 .*of dave lowers the level from 12 to 6.* --level 6/);
+  expect(await refusal({ level: 6 }, "--level", "7")).toMatch(/^2 .*the party files give level 6/);
+  expect(await refusal({ level: 6 }, "--level", "6")).toBe("0 ");
   expect(await refusal({ level: 6 }, "--quota", "1")).toMatch(/^2 .*--quota needs level 7/);
   expect(await refusal({ level: 6 }, ...from)).toMatch(/^2 .*has rules, quotas or added clients, which need level 7/);
   expect(await refusal({ client: main.identity }, ...from)).toMatch(/^2 .*of dave has keys of the old cluster/);
 });
 
-test("kv init --from-snapshot warns that keys owned by parties lose their owners", async () => {
-  const { code, err } = await kv(["init", "--dir", made.folder.in("restored"), ...from]);
-  expect([code, err]).toEqual([0, expect.stringContaining("party names are lost, so keys no longer have owners")]);
+test("kv init --from-snapshot takes their owners from keys only with --without owners", async () => {
+  const init = ["init", "--dir", made.folder.in("restored"), ...from];
+  expect(await kv(init)).toMatchObject({ code: 2, err: expect.stringMatching(/lose their owners.*--without owners/) });
+  expect((await kv([...init, "--without", "owners"])).code).toBe(0);
 });

@@ -43,7 +43,11 @@ async function oldCluster(...options: string[]): Promise<void> {
   await save(truth);
 }
 
-const save = (history: History) => history.writeSnapshot(path, { roots: { 0: history.last, 1: history.last } });
+function save(history: History) {
+  const signers = Array.from({ length: keys.file.f + 1 }, (_, replica) => [replica, history.last]);
+  return history.writeSnapshot(path, { roots: Object.fromEntries(signers) });
+}
+
 const from = (): string[] => ["--from-snapshot", path, "--cluster", keys.clusterPath];
 const refound = (dir: string, ...options: string[]) => parties.foundWith(dir, ...from(), ...options);
 const writesOf = async (...clients: Digest[]) => {
@@ -70,7 +74,7 @@ beforeEach(async () => {
 afterEach(() => parties.folder.remove());
 
 describe("kv party found --from-snapshot", () => {
-  test("without --keep carries over only the data and the fault model, and prints what the snapshot proves", async () => {
+  test("without --keep carries over only the data and the protections, and prints what the snapshot proves", async () => {
     await oldCluster("--fault-model", "malicious", "--rotation", "7");
     const { out, err } = await refound("alice", "--quota", "1GiB");
     expect(err).toBe("");
@@ -78,8 +82,8 @@ describe("kv party found --from-snapshot", () => {
     const { executor, cluster } = await parties.start("alice");
     expect([executor.revision, executor.governed.maxClients, executor.governed.clientsMustEncrypt]).toEqual([
       2 ** 32 + 2,
-      10_000,
-      false,
+      500,
+      true,
     ]);
     expect(cluster.view).toMatchObject({ rotation: 7, administratorThreshold: 3 });
     expect(await writesOf(app.id, founder, parties.client("bob"))).toEqual([null, null, ["bob/"]]);
@@ -94,12 +98,12 @@ describe("kv party found --from-snapshot", () => {
     expect(await writesOf(app.id)).toEqual([app.write]);
   });
 
-  test("--keep carries over rights, names, limits and the approval threshold, and prints each client", async () => {
+  test("--keep carries over rights, names and limits, and prints each client", async () => {
     const { out, err } = await refound("alice", "--keep");
     expect(out).toContain(`${hex(app.id)}  erin/app  "a"         "b\\u{1b}"   never`);
     expect(out).toMatch(new RegExp(`${hex(founder)} +- +everything +everything +never`));
     expect(out).not.toContain(hex(expired.id));
-    expect(err).toMatch(/clients of erin keep their rights.*threshold of 1, each party can change the cluster alone/s);
+    expect(err).toMatch(/clients of erin keep their rights/);
     const { executor, entries } = await parties.start("alice");
     expect(executor.governed).toMatchObject({ maxClients: 500, retention: HISTORY, clientsMustEncrypt: true });
     expect([...executor.governed.names.all.values()].filter((name) => /erin|owner/.test(name))).toEqual(["erin/app"]);
@@ -131,11 +135,23 @@ describe("kv party found --from-snapshot", () => {
     const { name, address } = (await readParty(parties.file("dave"))).file;
     const identities = byRole(() => newIdentity(crypto));
     writeFileSync(parties.file("dave"), partyFileText(signPartyFile(crypto, { name, level: 6, address }, identities)));
-    await refound("alice", "--keep", "--drop-client", hex(app.id));
+    await refound("alice", "--keep", "--drop-client", hex(app.id), "--level", "6");
     const charter = JSON.parse(readFileSync(parties.of("alice", "charter.json"), "utf8"));
     expect(Object.keys(charter)).toEqual(["format", "settings", "parties", "snapshot", "kept"]);
     expect(Object.keys(charter.kept)).toEqual(["clients", "grants", "names", "history", "clientsMustEncrypt"]);
     expect(charter.kept.names).toEqual([]);
+  });
+
+  test("neither command lowers the old cluster's f unasked", async () => {
+    await oldCluster("--replicas", "7");
+    await expectRefused(2, /f=2 needs 7 parties.*--faults 1/);
+    expect((await refound("alice", "--faults", "1")).code).toBe(0);
+    await kv(["init", "--dir", parties.folder.in("new"), ...from(), "--without", "encryption"]);
+    expect(readClusterFile(parties.of("new", "cluster.json"))).toMatchObject({ f: 2, maxClients: 500 });
+  });
+
+  test("--keep does not give each party the power of a single owner", async () => {
+    expect(JSON.parse((await refound("alice", "--keep", "-o", "json")).out).settings.threshold).toBe(3);
   });
 
   test("--drop-client drops a client's rights but keeps its name, and rejects an unknown id", async () => {
