@@ -282,11 +282,11 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "restored-cluster-opens",
     breaks: "authorization",
-    rule: "11: a restored cluster lists its clients if the named old one did",
+    rule: "11: a restored cluster lists its clients",
     foundBy: "test/unit/cli/party/refound.test.ts",
-    file: "cli/snapshot/restored-settings.ts",
-    find: 'options.clients = "listed";',
-    replace: "",
+    file: "cli/commands/init.ts",
+    find: '.default("listed")',
+    replace: '.default("open")',
   },
   {
     name: "party-revoked-at-level-6",

@@ -105,11 +105,11 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   await browser.shows(/Lease [0-9a-f]{16}: [^\n]*Unless it is renewed: \d[\s\S]*Formatted JSON\s+{\s+"user": "<img/);
   expect(await browser.ask("document.querySelectorAll('main img, main script').length")).toBe(0);
 
-  // A cluster with one owner has no names, and this one no grants.
+  // A cluster with one owner has no names, and lists only its client.key.
   await browser.press("Parties");
   await browser.shows(/The cluster has 4 replicas[\s\S]*kv name set 0=NAME[\s\S]*One administrator decides alone/);
   await browser.press("Grants");
-  await browser.shows(/everything/);
+  await browser.shows(/1 client, and the keys that each may use/);
   await open("config/limit");
   await browser.shows(/config\/limit\s+revision \d+/);
 

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import type * as Testing from "../../../cli/testing.ts";
-import { connect, optionsFromEnvironment } from "../../../client/index.ts";
+import { connect, newIdentity, optionsFromEnvironment } from "../../../client/index.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
 import { compiled, run } from "../../support/programs.ts";
 
@@ -93,4 +93,11 @@ test("the SDK and kv wait for a cluster that they know only from variables, whic
   const watched = await kv("watch", "color", "--initial", "--count", "0", "--", ...get);
   expect(watched).toMatchObject({ code: 0, stdout: "blue\n", stderr: "" });
   expect(readdirSync(cwd)).toEqual([]);
+});
+
+test("a test cluster gives a new key no rights unless it is open", async () => {
+  const [listed, open] = await Promise.all([start({ replicas: 1 }), start({ replicas: 1, clients: "open" })]);
+  const put = async (cluster: typeof listed) => (await cluster.connect({ identity: newIdentity() })).put("a", "1");
+  await expect(put(listed)).rejects.toMatchObject({ code: "REFUSED" });
+  await put(open);
 });
