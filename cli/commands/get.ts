@@ -3,6 +3,7 @@
 import { Command, Option } from "commander";
 import type { Consistency, DeletedRange } from "../../client/base/kv-types.ts";
 import { deletedOf } from "../../client/base/results.ts";
+import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
@@ -74,7 +75,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
           `${MIRROR_NOTES}`,
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; level 6 and later add ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires, except from a mirror; level 6 and later add ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
         examples: [
           "kv get greeting",
           "kv get greeting --stamps",
@@ -95,7 +96,8 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
       if (extra && globals.output === "raw") throw usageError(`-o raw writes only the value; omit ${extra}`);
       const stamps = options.stamps ?? globals.output === "json";
       const read = async (kv: BytesKv) => {
-        const found = await kv.get(keyBytes, { revision, stamps, owner, timeLeft });
+        const how = { revision, stamps, owner, timeLeft, [WITH_LEASES]: globals.output === "json" };
+        const found = await kv.get(keyBytes, how);
         return found && stamps ? await namer(kv)(found) : found;
       };
       const fromMirrors = async () => {

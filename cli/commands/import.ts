@@ -7,6 +7,7 @@ import { EMPTY } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
+import type { ConfigExport } from "../import/config-export.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
@@ -29,28 +30,40 @@ import { consistencyOption, revisionOption } from "./get.ts";
 import { writeLines } from "./range.ts";
 
 const IMPORT_TIMEOUT_MS = 15_000;
-const INCOMPLETE = "the import is incomplete: some keys of the source were not visible to it; see the warning\n";
 
 interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlags {
   readonly fromEtcd?: readonly string[];
   readonly prefix?: string;
   readonly format?: ConfigFormat;
+  readonly formerView?: true;
 }
 
-interface ExportOptions extends RangeBounds {
+interface ExportOptions extends RangeBounds, Omit<ConfigExport, "format" | "prefix"> {
   readonly consistency: Consistency;
   readonly revision?: bigint;
   readonly marks: boolean;
-  readonly nested?: true;
   readonly format?: ConfigFormat;
 }
 
 type Imported = ImportCount & Partial<EtcdCopy> & { readonly leftOut?: number; readonly incomplete?: true };
 type Copy = (kv: BytesKv, arrival: Arrival) => Promise<Imported>;
 
+export function formerViewOption(): Option {
+  return new Option("--former-view", "accept a snapshot whose proof relies on keys that were replaced since");
+}
+
+function leasedKeysOption(): Option {
+  const text =
+    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), or make them permanent";
+  const option = new Option("--leased-keys <how>", text).choices(LEASED_KEYS);
+  const parseChoice = option.parseArg;
+  return option.argParser((how) => {
+    if (how === "ttl") throw usageError("instead of --leased-keys ttl, use --leased-ttl TIME; --ttl is for all keys");
+    return parseChoice?.(how, undefined);
+  });
+}
+
 export function importCommand(io: Io): Command {
-  const leased =
-    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), make them permanent, or import them and give every key, permanent ones too, the TTL of --ttl";
   return new Command("import")
     .description("import keys from a file or from a running etcd cluster")
     .argument(
@@ -77,7 +90,7 @@ export function importCommand(io: Io): Command {
     .option("--etcd-cert <file>", "client certificate for etcd (PEM; default: ETCDCTL_CERT)")
     .option("--etcd-key <file>", "private key for the client certificate (PEM; default: ETCDCTL_KEY)")
     .option("--etcd-user <name>", "etcd user name; the password is read from ETCDCTL_PASSWORD (default: ETCDCTL_USER)")
-    .addOption(new Option("--leased-keys <how>", leased).choices(LEASED_KEYS))
+    .addOption(leasedKeysOption())
     .option(
       "--leased-ttl <time>",
       "import keys that have a lease or TTL with this new TTL, such as 90, 10m or 12h; other keys stay permanent",
@@ -86,28 +99,33 @@ export function importCommand(io: Io): Command {
     .addOption(ttlOption("each key of the file").conflicts("fromEtcd"))
     .addOption(keepTtlOption().conflicts("fromEtcd"))
     .option("--keep-revision", "do not raise the cluster's revision above etcd's revision")
-    .option(
-      "--yes",
-      "do not ask for confirmation on a terminal before overwriting values with etcd data whose values are all empty",
+    .addOption(
+      new Option(
+        "--delete-history",
+        "let an import of etcd data delete the history of a cluster that was written to",
+      ).conflicts("keepRevision"),
     )
+    .option("--allow-incomplete", "accept a source of which some data is missing or cannot be copied")
+    .option("--allow-empty-values", "accept etcdctl output whose values are all empty, as with --keys-only")
+    .addOption(formerViewOption())
+    .option("--yes", "has no effect, because the import asks no question")
     .addHelpText(
       "after",
       helpTail({
         notes:
           'Input has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
-          "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. An export that lacks lines gets a warning.\n" +
-          "At the first invalid line, the import prints the line number and exits with code 2. Earlier records remain written. It is safe\n" +
-          "to repeat an import. --timeout limits each put (default: 15s).\n" +
+          "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. It is safe to repeat an import.\n" +
+          "An invalid line, or an export that lacks lines, gives exit code 2. A file is checked before anything is written; from stdin or a\n" +
+          "pipe, the earlier records remain written. --timeout limits each put (default: 15s).\n" +
           "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written; a list, a null or an\n" +
           "empty object is stored as JSON text. The whole file is checked before anything is written.\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
-          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. The history is kept\n" +
-          "if the input is incomplete or has no key to import, so the input is read to its end first; a pipe must then fit in memory.\n" +
-          "Keys are written as they arrive if the cluster is new or has been raised already, and with --keep-revision.",
+          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. Unless the cluster is new\n" +
+          "or has been raised already, it also needs --delete-history; the input is then read to its end first, and a pipe must fit in memory.",
         json:
           '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
-          '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if the source has keys that the import could not see',
+          '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if --allow-incomplete was needed',
         examples: [
           "kv import users.jsonl",
           "kv import settings.yaml --format yaml --prefix config/",
@@ -118,7 +136,7 @@ export function importCommand(io: Io): Command {
     .action(async (file: string | undefined, options: ImportOptions, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
-      const { fromEtcd, keepRevision = false, leasedTtl, yes } = options;
+      const { fromEtcd } = options;
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
       const leasedKeys = leasedKeysOf(options);
       const copy =
@@ -127,7 +145,7 @@ export function importCommand(io: Io): Command {
           : await etcdCopy(fromEtcd, options, { globals, io });
       const started = performance.now();
       const run = async (kv: BytesKv): Promise<Imported> => {
-        const arrival = new Arrival(kv, io, { leasedKeys, leasedTtl, keepRevision, yes });
+        const arrival = new Arrival(kv, io, { ...options, leasedKeys });
         const imported = await copy(kv, arrival).finally(() => arrival.tellLeftOut());
         return { ...imported, leftOut: arrival.leftOut.count, ...(arrival.incomplete ? { incomplete: true } : {}) };
       };
@@ -139,14 +157,12 @@ export function importCommand(io: Io): Command {
 }
 
 /** @throws CommandExit (usage) */
-function leasedKeysOf({ leasedKeys, leasedTtl, ttl, fromEtcd }: ImportOptions): ArrivalOptions["leasedKeys"] {
+function leasedKeysOf({ leasedKeys, leasedTtl, fromEtcd }: ImportOptions): ArrivalOptions["leasedKeys"] {
   if (leasedTtl !== undefined) {
-    if (leasedKeys === undefined || leasedKeys === "ttl") return "ttl";
+    if (leasedKeys === undefined) return "ttl";
     throw usageError(`--leased-ttl cannot be used together with --leased-keys ${leasedKeys}`);
   }
-  if (leasedKeys === "ttl" && ttl === undefined)
-    throw usageError("--leased-keys ttl needs a TTL; use --leased-ttl TIME");
-  return leasedKeys ?? (fromEtcd === undefined ? undefined : "lease");
+  return leasedKeys ?? (fromEtcd === undefined ? "skip" : "lease");
 }
 
 /** @throws CommandExit (usage) */
@@ -173,13 +189,15 @@ async function fileCopy(
   // wrong cluster file is reported at once.
   const source = await openInput(file, options, { globals, io });
   return (kv, arrival) => {
-    const { expectRevision: onEtcdRevision, checkExtent: onExtent, spareHistory: onPartial, note, omit } = arrival;
+    const { expectRevision: onEtcdRevision, deletesHistory, note, omit } = arrival;
     const target: ImportTarget = {
       put: (key, value, own) => kv.put(key, value, { ...expiryOf(options), ttl: own?.ttl ?? options.ttl }),
       outcome: (...request) => kv.outcome(...request),
     };
-    return source({ risksHistory: arrival.risksHistory, onPartial, onEtcdRevision, onExtent, note, omit }, (groups) =>
-      importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
+    return source(
+      { deletesHistory, onEtcdRevision, note, omit, allowEmptyValues: options.allowEmptyValues },
+      (groups) =>
+        importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
   };
 }
@@ -187,14 +205,14 @@ async function fileCopy(
 /** @throws CommandExit (usage) */
 async function openInput(
   file: string,
-  { format, prefix, keepRevision }: ImportOptions,
+  { format, prefix, formerView, allowIncomplete, allowEmptyValues }: ImportOptions,
   { globals, io }: { globals: Globals; io: Io },
 ): Promise<Source> {
   if (format === undefined) {
     if (prefix !== undefined)
       throw usageError("--prefix needs --from-etcd, or --format json, yaml or env for a configuration file");
     const { openSource } = await import("../import/sources.ts");
-    return await openSource(io, globals, file, { checksEtcd: !keepRevision });
+    return await openSource(io, globals, file, { formerView, check: { allowIncomplete, allowEmptyValues } });
   }
   if (prefix === "") throw usageError("--prefix is empty; omit it to use the names as keys");
   const { openConfig } = await import("../import/config-files.ts");
@@ -233,7 +251,7 @@ export function importText(format: Format, result: Imported & { elapsedMs: numbe
     more.equal === undefined
       ? ""
       : `compared ${counted(more.equal, "key")} with revision ${more.etcdRevision} of etcd: all match\n`;
-  return `imported ${counted(imported, "record")} in ${seconds} s (${recordsPerSecond} records/s)\n${compared}${more.incomplete ? INCOMPLETE : ""}`;
+  return `imported ${counted(imported, "record")} in ${seconds} s (${recordsPerSecond} records/s)\n${compared}`;
 }
 
 export function exportCommand(io: Io): Command {
@@ -244,6 +262,21 @@ export function exportCommand(io: Io): Command {
       new Option("--format <format>", "write a configuration file instead of JSON lines").choices(CONFIG_FORMATS),
     )
     .option("--nested", "with --format json or yaml, rebuild nested objects and lists")
+    .addOption(
+      new Option(
+        "--leased-keys <how>",
+        "with --format, leave out keys that expire, or write them like the others",
+      ).choices(["skip", "permanent"]),
+    )
+    .option(
+      "--allow-names <names>",
+      "with --format env, also write these names, such as PATH or db.host; separate them with commas",
+      (list, earlier: readonly string[] = []) => [...earlier, ...list.split(",")],
+    )
+    .option(
+      "--no-quotes",
+      "with --format env, write values literally, for docker run --env-file and kubectl; never for a shell",
+    )
     .addOption(revisionOption())
     .option("--no-marks", "write only the records, without the prefix and the number of keys")
     .addOption(base64Option())
@@ -261,7 +294,8 @@ export function exportCommand(io: Io): Command {
           "--format writes one flat object of strings, or a .env file, with the prefix removed from the keys. If a key or value does not\n" +
           "fit the format, nothing is written. --nested splits the names at each /, and turns the JSON text that kv import stores back\n" +
           "into lists, null and empty objects; other values are strings. It refuses a key a together with a key a/b.\n" +
-          "--format env warns of lines that a shell or python-dotenv would execute or misread. Never source what others can write.",
+          "--format env refuses lines that a shell, Docker or python-dotenv would execute or misread. Never source what others can write.\n" +
+          "With --format, the exit code is 1 if there are no settings.",
         examples: [
           "kv export > backup.jsonl",
           "kv export --prefix shop/ --revision 12",
@@ -275,13 +309,16 @@ export function exportCommand(io: Io): Command {
       requireFormat(globals, ["simple", "json"]);
       const { consistency, revision, format, nested } = options;
       if (nested && format !== "json" && format !== "yaml") throw usageError("--nested needs --format json or yaml");
+      if (options.leasedKeys && !format) throw usageError("--leased-keys needs --format; JSON lines record leases");
+      if ((options.allowNames || !options.quotes) && format !== "env")
+        throw usageError("--allow-names and --no-quotes need --format env");
       if (options.prefix === "") throw usageError("--prefix is empty; omit it to export all keys");
       const range = rangeOf(options);
       const prefix = "prefix" in range ? range.prefix : EMPTY;
       const write = async (kv: BytesKv): Promise<void> => {
         const records = entriesWithLeases(kv, { ...range, consistency, revision });
         if (format)
-          await (await import("../import/config-export.ts")).writeConfig(io, records, { format, prefix, nested });
+          await (await import("../import/config-export.ts")).writeConfig(io, records, { ...options, format, prefix });
         else if (options.marks) await writeLines(io, markedLines(records, prefix), (line) => line);
         else await writeLines(io, records, recordLine);
       };

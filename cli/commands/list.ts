@@ -1,6 +1,7 @@
 /** `kv list`: prints one level below a prefix, as folders and keys. */
 import { Command } from "commander";
 import type { Child, Consistency, Entry, KeyEntry } from "../../client/base/kv-types.ts";
+import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
@@ -61,7 +62,7 @@ export function listCommand(io: Io): Command {
         const entry = { ...child, key, value: "value" in child ? child.value : null };
         return format === "json" ? entryJson(entry) : simpleLine(entry, options);
       };
-      const how = { prefix, delimiter, limit, keysOnly, owner, revision };
+      const how = { prefix, delimiter, limit, keysOnly, owner, revision, [WITH_LEASES]: format === "json" };
       await withKv(globals, io, (kv) => writeLines(io, kv.list(how), line), { consistency });
     });
 }

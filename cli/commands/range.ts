@@ -1,6 +1,7 @@
 /** `kv range`: prints the entries with a prefix or between two keys, reading them page by page. */
 import { Command } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
+import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { namedList } from "../cluster/writer-names.ts";
@@ -53,7 +54,7 @@ export function rangeCommand(io: Io): Command {
           `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
         json:
           'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires, except from a mirror; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
         examples: [
           "kv range --prefix user/",
           "kv range --from a --to b --limit 10 -o table",
@@ -73,7 +74,7 @@ export function rangeCommand(io: Io): Command {
         else await writeLines(io, entries, format === "json" ? entryJson : (entry) => simpleLine(entry, options));
       };
       if (!usesMirrors(options))
-        return await withKv(globals, io, (kv) => list(scan(kv, range, options)), { consistency });
+        return await withKv(globals, io, (kv) => list(scan(kv, range, options, format === "json")), { consistency });
       const { withMirrors } = await import("../mirror/read-mirrors.ts");
       await withMirrors(globals, io, options, (mirror) => list(scanMirror(mirror, range, options)));
     });
@@ -83,11 +84,13 @@ async function* scan(
   kv: BytesKv,
   range: ReturnType<typeof rangeOf>,
   options: RangeOptions,
+  withLeases: boolean,
 ): AsyncGenerator<ShownEntry> {
   const { limit, reverse, keysOnly, consistency, revision, stamps, owner } = options;
   const how = {
     consistency,
     revision,
+    [WITH_LEASES]: withLeases,
     ...(limit === undefined ? {} : { limit }),
     ...(reverse ? { reverse } : {}),
     ...(keysOnly ? { keysOnly } : {}),

@@ -3,9 +3,11 @@
  * preview.
  */
 import { Command, Option } from "commander";
-import { bytesField } from "../../protocol/base/bytes.ts";
+import { bytesField, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { isPolicyKey } from "../../protocol/governance/rules.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
+import { INERT_POLICY } from "../import/arrival.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
@@ -13,14 +15,16 @@ import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import type { Change, Plan } from "../restore/changes.ts";
-import type { Earlier } from "../restore/earlier.ts";
+import type { Consent, Earlier } from "../restore/earlier.ts";
 import { ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
+import { formerViewOption } from "./import.ts";
 import { writeLines } from "./range.ts";
 
-interface RestoreOptions extends ArgumentForm {
+interface RestoreOptions extends ArgumentForm, Consent {
+  readonly formerView?: true;
   readonly prefix?: string;
   readonly revision?: bigint;
   readonly format?: ConfigFormat;
@@ -47,6 +51,14 @@ export function restoreCommand(io: Io): Command {
         .conflicts("revision"),
     )
     .option("--keep-new", "do not delete keys that did not exist then")
+    .addOption(
+      new Option(
+        "--delete-missing",
+        "delete the keys that the file lacks, although it does not show that it is complete",
+      ).conflicts(["keepNew", "allowIncomplete"]),
+    )
+    .option("--allow-incomplete", "accept a file that shows that it is incomplete; implies --keep-new")
+    .addOption(formerViewOption())
     .option("--skip-forbidden", "leave the keys alone that rights or rules do not let this client change")
     .option("--dry-run", "only print the changes")
     .option("--yes", "do not ask for confirmation")
@@ -59,13 +71,13 @@ export function restoreCommand(io: Io): Command {
           "client. If its rights, a rule or its quota forbid one, the command names the key, changes nothing and exits with code 4.\n" +
           "Up to 128 changes and 512 KiB are made at one revision; more take several transactions, with deletions last unless the quota\n" +
           "needs their space. If a key changes after the preview, the command stops with exit code 4 and can be run again.\n" +
-          "It refuses to delete by an export that lacks lines or covers less than the prefix (exit code 2), and warns before it deletes\n" +
-          "by a file without the marks of kv export.\n" +
+          "It refuses an export or dump that lacks lines, covers less than the prefix or mixes states (exit code 2). To delete by a file\n" +
+          "without the marks of kv export, or by a configuration whose last line is unfinished, it needs --delete-missing.\n" +
           "With --format, it refuses a file without settings, and one that would replace all keys with others (exit code 2).\n" +
           "Keys that had a lease, and new keys that have one, are left alone. The earlier values must fit in memory.",
         json:
           'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}; ' +
-          '"forbidden":1 if changes were skipped; "incomplete":true if the file may lack keys with the prefix',
+          '"forbidden":1 if changes were skipped; "incomplete":true if --allow-incomplete was needed',
         examples: [
           "kv restore --prefix shop/ --revision 12 --dry-run",
           "kv restore backup.qsnap --prefix shop/",
@@ -81,14 +93,14 @@ export function restoreCommand(io: Io): Command {
         throw usageError(
           "--prefix is missing or empty; a whole cluster is restored with kv init --from-snapshot FILE, or for parties kv party found --from-snapshot FILE",
         );
-      const { revision, keepNew = false } = options;
+      const { revision, formerView } = options;
       if ((file === undefined) === (revision === undefined)) throw usageError("specify either a file or --revision");
       const { earlierFile, earlierRevision } = await import("../restore/earlier.ts");
       const explain = (error: unknown): never => {
         throw withLoadingCommands(error, { io, command, file });
       };
       const read = async (file: string): Promise<Earlier> => {
-        if (!options.format) return await earlierFile(io, globals, { file, prefix, keepNew }).catch(explain);
+        if (!options.format) return await earlierFile(io, globals, { file, prefix, formerView }).catch(explain);
         const { earlierConfig } = await import("../restore/configuration.ts");
         return await earlierConfig(io, file, { format: options.format, prefix });
       };
@@ -97,7 +109,7 @@ export function restoreCommand(io: Io): Command {
         const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint));
         // A wrong file or a mistyped prefix would otherwise delete every key.
         if (earlier.values.size === 0) {
-          const count = keepNew ? 0 : await kv.count({ prefix });
+          const count = keepsNew(options) ? 0 : await kv.count({ prefix });
           const loss = count > 0 ? `, so a restore would delete every such key (now ${count})` : "";
           const lack = earlier.lack === null ? "" : `${earlier.lack}. `;
           const what = options.format
@@ -108,6 +120,10 @@ export function restoreCommand(io: Io): Command {
         await restore(kv, { io, format, prefix, earlier, options });
       });
     });
+}
+
+function keepsNew({ keepNew, allowIncomplete }: RestoreOptions): boolean {
+  return keepNew ?? allowIncomplete ?? false;
 }
 
 async function restore(
@@ -121,19 +137,24 @@ async function restore(
   const { standingOf } = await import("../restore/standing.ts");
   const note = (text: string): void => writeErr(io, `kv: ${text}\n`);
 
-  const wanted = await planOf(kv, prefix, earlier.values, options.keepNew ?? false);
+  const wanted = await planOf(kv, prefix, earlier.values, keepsNew(options));
   const { doubtful, space, party, isOwned, ...standing } = await standingOf(kv, wanted.changes);
   const forbidden = new Map([...standing.forbidden, ...(options.skipForbidden ? doubtful : [])]);
   const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;
   const plan = { ...wanted, changes, forbidden: forbidden.size };
-  const warnings = judgeSource(earlier, plan);
+  judgeSource(earlier, plan, options);
+  const warnings = earlier.lack === null ? [] : [earlier.lack];
+  if (changes.some(({ key, value }) => value && isPolicyKey(latin1(key)))) warnings.push(`restored ${INERT_POLICY}`);
   await writeLines(io, changes, ({ type, key }) =>
     format === "json" ? JSON.stringify({ type, ...bytesField("key", key) }) : `${type}\t${printable(key)}`,
   );
   for (const [{ type, key }, why] of forbidden) note(`cannot ${type} ${printable(key)}: ${why}`);
   if (forbidden.size > 0 && !options.skipForbidden) {
     const what = `rights or rules forbid ${forbidden.size} of the ${changes.length} changes, so nothing was changed`;
-    throw new QuorateError("NOT_PERMITTED", `${what}; add --skip-forbidden to make the others`);
+    throw new QuorateError(
+      "NOT_PERMITTED",
+      forbidden.size < changes.length ? `${what}; add --skip-forbidden to make the others` : what,
+    );
   }
   for (const [{ type, key }, why] of options.skipForbidden ? [] : doubtful)
     warnings.push(

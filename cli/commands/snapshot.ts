@@ -180,7 +180,8 @@ function dumpCommand(io: Io): Command {
           'the same lines, in this order: {"type":"setting","name","value"}, {"type":"member","id","host","signKey"}, ' +
           '{"type":"administrator","signKey"}, {"type":"client","id","state":"granted","keys","read","write","expires"} (state ' +
           '"founding" or "revoked": only the id), {"type":"name","of","name"}, {"type":"key","key","value","createRevision",' +
-          '"modRevision","version","lease","timeMs","writer"}, with keyBase64 and valueBase64 for bytes that are not UTF-8',
+          '"modRevision","version","lease","timeMs","writer"}, with keyBase64 and valueBase64 for bytes that are not UTF-8. ' +
+          'The first and the last line are {"type":"mark","version"}, with the marks of kv export',
         examples: ["kv snapshot dump backup.qsnap --cluster cluster.json > backup.jsonl"],
       }),
     )

@@ -1,34 +1,34 @@
 /**
- * Steps that all imports share: raise the cluster's revision above etcd's, make leased keys permanent only on request,
- * and warn before the first value is overwritten with an empty one.
+ * Steps that all imports share. Guarantees, unless an option says otherwise:
+ * - No history is deleted.
+ * - No key that expires becomes permanent.
+ * - An import that misses data of its source fails.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isPolicyOrSuccessorKey, OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import type { KeyValue } from "../input/jsonl.ts";
-import { ask } from "../terminal/ask.ts";
+import { type KeyValue, LineError } from "../input/jsonl.ts";
+import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { eraseLine } from "../terminal/progress.ts";
-import { printable } from "../terminal/text.ts";
-import type { Extent } from "./extent.ts";
 import { NamedKeys } from "./named-keys.ts";
 import type { ImportRecord, RecordGroup } from "./records.ts";
 
-export const LEASED_KEYS = ["lease", "skip", "permanent", "ttl"] as const;
+export const LEASED_KEYS = ["lease", "skip", "permanent"] as const;
 
-export interface ArrivalOptions {
-  /**
-   * By default, keys with a lease are skipped, and those that only show their time left are imported with a warning.
-   */
-  readonly leasedKeys: (typeof LEASED_KEYS)[number] | undefined;
-  /**
-   * The TTL of keys that expire in the source, in seconds. Without it, "ttl" means that all keys get the one of
-   * `--ttl`.
-   */
+/** The doubtful input that the user accepts. */
+export interface Acceptance {
+  readonly allowIncomplete?: boolean | undefined;
+  readonly allowEmptyValues?: boolean | undefined;
+}
+
+export interface ArrivalOptions extends Acceptance {
+  readonly leasedKeys: (typeof LEASED_KEYS)[number] | "ttl";
+  /** With "ttl", the TTL of keys that expire in the source, in seconds. */
   readonly leasedTtl?: number | undefined;
-  readonly keepRevision: boolean;
-  readonly yes?: boolean | undefined;
+  readonly keepRevision?: boolean | undefined;
+  readonly deleteHistory?: boolean | undefined;
 }
 
 /**
@@ -36,17 +36,15 @@ export interface ArrivalOptions {
  * writes, and keeps repeated imports from raising it again.
  */
 const REVISION_STEP = 1_000_000_000;
-const READS_IN_FLIGHT_MAX = 64;
 
-const ALL_EXPIRE =
-  "permanent keys get the TTL of --ttl too, and will be deleted; to keep them, import again with only --leased-ttl TIME";
-const TIME_LEFT_IS_LOST =
-  "keys that expire lose their time left, and become permanent without --ttl; use --leased-ttl TIME or --leased-keys skip";
+const HISTORY_AT_RISK =
+  "raising the revision above etcd's would delete the cluster's history; add --delete-history to allow that, or --keep-revision, and then restart the programs that were watching etcd";
 
 const nullBelowLevel = (error: QuorateError) => (error.code === "LEVEL_TOO_LOW" ? null : Promise.reject(error));
 
-export function emptyingWarning(command: "import" | "restore", firstKey: string): string {
-  return `the ${command} is about to overwrite values with empty ones, beginning with ${firstKey}`;
+/** `gap` says what the import would miss. @throws LineError */
+export function requireAccepted(gap: string, { allowIncomplete }: Acceptance): void {
+  if (!allowIncomplete) throw new LineError(`${gap}; to accept an incomplete import, add --allow-incomplete`);
 }
 
 export const INERT_POLICY = "rules and quotas have no effect, so set them with kv rule set and kv rule quota";
@@ -61,17 +59,14 @@ export class Arrival {
   #hasPolicy: boolean | undefined;
   readonly #kv: BytesKv;
   readonly #io: Io;
-  readonly #yes: boolean;
+  readonly #options: ArrivalOptions;
   #begin: number;
   /** The revision to raise the cluster to; 0 unless the source is from etcd. */
   #wantedBegin = 0;
-  #checksEmptyValues = true;
-  #sawValue = false;
-  #sawRecord = false;
-  #warnedOfExpiry = false;
 
-  constructor(kv: BytesKv, io: Io, { leasedKeys, leasedTtl, keepRevision, yes = false }: ArrivalOptions) {
-    this.#yes = yes;
+  constructor(kv: BytesKv, io: Io, options: ArrivalOptions) {
+    const { leasedKeys, leasedTtl, keepRevision } = options;
+    this.#options = options;
     this.leasedKeys = leasedKeys;
     this.leasedTtl = leasedTtl;
     this.#kv = kv;
@@ -84,17 +79,11 @@ export class Arrival {
     writeErr(this.#io, `kv: ${text}\n`);
   };
 
-  /** Warns of data that the source has, but the import cannot see. */
+  /** Call if the import will miss data of the source. @throws LineError */
   readonly omit = (text: string): void => {
+    requireAccepted(text, this.#options);
     this.incomplete = true;
     this.note(`warning: ${text}`);
-  };
-
-  readonly checkExtent = (extent: Extent): void => {
-    const gap = extent.gapIn("");
-    if (gap !== null) this.omit(gap);
-    const mixture = extent.mixtureIn("");
-    if (mixture !== null) this.note(`warning: ${mixture}`);
   };
 
   readonly expectRevision = (etcdRevision: number): void => {
@@ -102,59 +91,43 @@ export class Arrival {
       this.#wantedBegin = Math.max(this.#wantedBegin, Math.ceil(etcdRevision / REVISION_STEP + 0.5) * REVISION_STEP);
   };
 
-  /** Call if the source turns out to lack keys. The revision is then raised only if that deletes no history. */
-  readonly spareHistory = async (why: string): Promise<void> => {
-    if (!(await this.risksHistory())) return;
-    this.#begin = Number.POSITIVE_INFINITY;
-    this.note(`${why}, so the cluster keeps its history, and its revision is not raised above etcd's`);
+  /** Whether the next write deletes history. @throws CommandExit (usage) if it would, but may not */
+  readonly deletesHistory = async (): Promise<boolean> => {
+    if (!(await this.#risksHistory())) return false;
+    if (!this.#options.deleteHistory) throw usageError(HISTORY_AT_RISK);
+    return true;
   };
 
   /**
    * Whether the next write would delete history. It would not in a new cluster, or in one that an earlier import has
    * raised.
    */
-  readonly risksHistory = async (): Promise<boolean> => {
+  async #risksHistory(): Promise<boolean> {
     if (this.#wantedBegin <= this.#begin) return false;
     const history = await this.#kv.historyState().catch(nullBelowLevel);
-    if (history === null || history.oldest < this.#wantedBegin) return history?.revision !== 0n;
-    this.#begin = this.#wantedBegin;
-    return false;
-  };
-
-  /** Call at the end of the source. @throws QuorateError */
-  async finish(): Promise<void> {
-    if (!this.#sawRecord) await this.spareHistory("there is no key to import");
-    await this.#raiseRevision();
+    if (history === null) return true;
+    if (history.oldest >= this.#wantedBegin) {
+      this.#begin = this.#wantedBegin;
+      return false;
+    }
+    // `kv etcd` gives a new cluster revision 1, without a key.
+    return history.revision > 1n || (history.revision === 1n && (await this.#kv.count()) > 0);
   }
 
-  /**
-   * Call before writing. The warning comes first, because raising the revision deletes the history.
-   * @throws QuorateError, CommandExit
-   */
+  /** Call at the end of the source. An import without keys deletes no history. @throws QuorateError */
+  async finish(): Promise<void> {
+    if (!(await this.#risksHistory())) await this.#raiseRevision();
+    else
+      this.note(
+        "there is no key to import, so the cluster keeps its history, and its revision is not raised above etcd's",
+      );
+  }
+
+  /** Call before writing. @throws QuorateError, CommandExit */
   async prepareFor(records: readonly KeyValue[]): Promise<void> {
     if (records.length === 0) return;
-    this.#sawRecord = true;
-    const empty = records.filter(({ value }) => value.length === 0);
-    this.#sawValue ||= empty.length < records.length;
-    for (let at = 0; at < empty.length && this.#checksEmptyValues; at += READS_IN_FLIGHT_MAX)
-      await this.#warnOfEmptying(empty.slice(at, at + READS_IN_FLIGHT_MAX));
+    await this.deletesHistory();
     await this.#raiseRevision();
-  }
-
-  async #warnOfEmptying(records: readonly KeyValue[]): Promise<void> {
-    const unreadable = (error: QuorateError) => (error.code === "NOT_PERMITTED" ? undefined : Promise.reject(error));
-    const present = await Promise.all(records.map(({ key }) => this.#kv.get(key).catch(unreadable)));
-    const at = present.findIndex((entry) => entry !== null && entry?.value.length !== 0);
-    const lost = records[at];
-    if (!lost) return;
-    this.#checksEmptyValues = false;
-    const key = printable(lost.key.subarray(0, 100));
-    const keysOnly = this.#wantedBegin > 0 && !this.#sawValue;
-    const hint = keysOnly ? "; a file from etcdctl must be written without --keys-only" : "";
-    const which = present[at] ? key : `${key}, which this client cannot read`;
-    this.note(`warning: ${emptyingWarning("import", which)}${hint}`);
-    if (keysOnly && !this.#yes && this.#io.stdin.isTTY && this.#io.stderr.isTTY)
-      await ask(this.#io, ["overwrite values with empty ones"], { question: "continue?" });
   }
 
   async #raiseRevision(): Promise<void> {
@@ -196,23 +169,11 @@ export class Arrival {
     await this.finish();
   }
 
-  #withoutLease({ key, value, lease, hasTimeLeft }: KeyValue): ImportRecord[] {
-    const { leasedKeys, leasedTtl } = this;
-    if (lease === undefined && !hasTimeLeft) {
-      if (leasedKeys === "ttl" && leasedTtl === undefined) this.#warnOfExpiry(key, ALL_EXPIRE);
-      return [{ key, value }];
-    }
-    if (leasedKeys === "skip" || (leasedKeys === undefined && lease !== undefined)) {
-      this.leftOut.add(key);
-      return [];
-    }
-    if (leasedKeys === undefined) this.#warnOfExpiry(key, TIME_LEFT_IS_LOST);
-    return [{ key, value, ttl: leasedTtl }];
-  }
-
-  #warnOfExpiry(key: Uint8Array, text: string): void {
-    if (!this.#warnedOfExpiry) this.note(`warning: beginning with ${printable(key.subarray(0, 100))}, ${text}`);
-    this.#warnedOfExpiry = true;
+  #withoutLease({ key, value, lease }: KeyValue): ImportRecord[] {
+    if (lease === undefined) return [{ key, value }];
+    if (this.leasedKeys !== "skip") return [{ key, value, ttl: this.leasedTtl }];
+    this.leftOut.add(key);
+    return [];
   }
 
   tellLeftOut(): void {

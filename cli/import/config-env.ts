@@ -46,12 +46,15 @@ function findQuotedFault(value: string, rest: string): string | null {
   return isComment(rest) ? null : "continues after its closing quote; enclose it in another kind of quotes";
 }
 
+/** Docker and kubectl keep quotes, so only a value that needs them gets them. zsh expands `=` where a path begins. */
+const BARE_VALUE = /^(?!=)(?!.*:=)[\p{L}\p{M}\p{N}_.,:/@%+=?*^!-]*$/u;
+
 /** Quotes the value so that a shell reads the same text, and runs nothing in it. @throws LineError */
-export function formatEnvLine([name, value]: Setting): string {
+export function formatEnvLine([name, value]: Setting, quotes: boolean): string {
   if (!NAME.test(name))
     throw new LineError(`${quoted(name)} is not a valid name in a .env file; use a longer --prefix, or --format json`);
-  if (/^[\w.,:/@%+-]*$/.test(value)) return `${name}=${value}\n`;
-  if (!/['\r\0]/.test(value)) return `${name}='${value}'\n`;
-  if (!/["\\$`\r\0]/.test(value)) return `${name}="${value}"\n`;
+  if (!quotes || BARE_VALUE.test(value)) return `${name}=${value}\n`;
+  if (!value.includes("'")) return `${name}='${value}'\n`;
+  if (!/["\\$`]/.test(value)) return `${name}="${value}"\n`;
   throw new LineError(`the value of ${name} cannot be quoted in a .env file; use --format json`);
 }

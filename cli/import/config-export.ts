@@ -1,57 +1,67 @@
 /**
  * `kv export --format`. Guarantees:
  * - All settings are checked before the first is written.
- * - Importing an export under the same prefix gives the same keys and values.
+ * - Importing an export under the same prefix gives the same keys and values, unless it is written without quotes.
  */
 import { stringify as yamlText } from "yaml";
 import { textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
-import { usageError } from "../terminal/exit.ts";
-import { asciiJson, type Io, writeErr, writeOut } from "../terminal/io.ts";
-import { counted, printable } from "../terminal/text.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+import { asciiJson, type Io, writeOut } from "../terminal/io.ts";
+import { printable } from "../terminal/text.ts";
 import { formatEnvLine } from "./config-env.ts";
 import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, type Setting, TOO_LARGE } from "./config-formats.ts";
 import { nestedJson, nestedYaml, YAML_STYLE } from "./config-nested.ts";
-import { envWarnings } from "./env-hazards.ts";
+import { checkEnv, type EnvOptions } from "./env-hazards.ts";
+import { NamedKeys } from "./named-keys.ts";
 
-export interface ConfigExport extends ConfigOptions {
+export interface ConfigExport extends ConfigOptions, EnvOptions {
+  /** The file cannot say that a key expires. Without a choice, such a key is refused. */
+  readonly leasedKeys?: "skip" | "permanent" | undefined;
   /** Has no effect on `env`. */
   readonly nested?: boolean | undefined;
 }
 
-const WRITERS: Record<ConfigFormat, (settings: readonly Setting[], nested: boolean) => string> = {
-  json: (settings, nested) =>
+const WRITERS: Record<ConfigFormat, (settings: readonly Setting[], options: ConfigExport) => string> = {
+  json: (settings, { nested }) =>
     `${nested ? nestedJson(settings) : JSON.stringify(Object.fromEntries(settings), null, 2)}\n`,
-  yaml: (settings, nested) => (nested ? nestedYaml(settings) : yamlText(new Map(settings), YAML_STYLE)),
-  env: (settings) => settings.map(formatEnvLine).join(""),
+  yaml: (settings, { nested }) => (nested ? nestedYaml(settings) : yamlText(new Map(settings), YAML_STYLE)),
+  env(settings, options) {
+    const text = settings.map((setting) => formatEnvLine(setting, options.quotes ?? true)).join("");
+    checkEnv(settings, options.prefix, options);
+    return text;
+  },
 };
 
-/** @throws CommandExit (usage) */
-export async function writeConfig(
-  io: Io,
-  records: AsyncIterable<KeyValue>,
-  { format, prefix, nested = false }: ConfigExport,
-): Promise<void> {
+/** @throws CommandExit (usage, not found) */
+export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, options: ConfigExport): Promise<void> {
+  const { format, prefix, leasedKeys } = options;
   const settings: Setting[] = [];
-  let [bytes, leased] = [0, 0];
+  const leased = new NamedKeys();
+  let bytes = 0;
   try {
     for await (const record of records) {
+      if (record.lease !== undefined && leasedKeys !== "permanent") {
+        leased.add(record.key);
+        continue;
+      }
       bytes += record.key.length - prefix.length + record.value.length;
       if (bytes > CONFIG_BYTES_MAX) throw new LineError(TOO_LARGE);
-      if (record.lease !== undefined) leased++;
       settings.push(decodeSetting(record, prefix));
     }
-    const text = WRITERS[format](settings, nested);
+    if (leased.count > 0 && leasedKeys === undefined)
+      throw new LineError(`the file cannot record that ${leased} will expire; add --leased-keys skip or permanent`);
+    if (settings.length === 0) {
+      const where = prefix.length === 0 ? "in the cluster" : `under ${printable(prefix)}; check --prefix`;
+      throw new CommandExit(EXIT.NOT_FOUND, `not found: there are no settings ${where}`);
+    }
+    const text = WRITERS[format](settings, options);
     // With its quotes and escapes, the file must still be small enough to import.
     if (utf8(io.escapesJson?.() ? asciiJson(text) : text).length > CONFIG_BYTES_MAX) throw new LineError(TOO_LARGE);
-    // First, because the reader of a pipe acts on each line at once.
-    if (format === "env")
-      for (const warning of envWarnings(settings, prefix)) writeErr(io, `kv: warning: ${warning}\n`);
     await writeOut(io, text);
   } catch (error) {
     throw error instanceof LineError ? usageError(`${error.message} (nothing was exported)`) : error;
   }
-  if (leased > 0) writeErr(io, `kv: warning: the file does not record that ${counted(leased, "key")} will expire\n`);
 }
 
 function decodeSetting({ key, value }: KeyValue, prefix: Uint8Array): Setting {

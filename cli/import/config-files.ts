@@ -34,7 +34,8 @@ export interface Config {
   readonly settings: ReadonlyMap<string, string>;
   /** For stderr. */
   readonly notes: readonly string[];
-  readonly endsInNewline: boolean;
+  /** False if the last line may be cut short. */
+  readonly isFinished: boolean;
 }
 
 const PARSERS: Record<ConfigFormat, (text: string, note: (text: string) => void) => Iterable<Setting>> = {
@@ -45,14 +46,17 @@ const PARSERS: Record<ConfigFormat, (text: string, note: (text: string) => void)
 
 /** Like `openSource`, it leaves stdin unread until the source is called. @throws CommandExit (usage) */
 export async function openConfig(io: Io, file: string, options: ConfigOptions): Promise<Source> {
-  const read = (): Promise<Config> =>
-    readConfig(io, file, options).catch((error: unknown) => {
-      throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
-    });
-  const early = isStdin(file) ? null : await read();
-  return async ({ note }, use) => {
-    const { settings, notes } = early ?? (await read());
-    if (settings.size === 0) note("warning: the input has no settings");
+  const refuse = (error: unknown): never => {
+    throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
+  };
+  const early = isStdin(file) ? null : await readConfig(io, file, options).catch(refuse);
+  return async ({ note, omit }, use) => {
+    const { settings, notes } = early ?? (await readConfig(io, file, options).catch(refuse));
+    try {
+      if (settings.size === 0) omit("the input has no settings");
+    } catch (error) {
+      refuse(error);
+    }
     for (const text of notes) note(text);
     return await use(groupsOf(settings, options.prefix));
   };
@@ -99,7 +103,8 @@ export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions
   }
   if (settings.has("header/revision") && settings.has("kvs") && /"kvs"\s*:\s*\[\s*\{\s*"key"/.test(text))
     throw new LineError("the file is the output of etcdctl; use it without --format");
-  return { settings, notes, endsInNewline: text.endsWith("\n") };
+  // JSON that is cut short does not parse.
+  return { settings, notes, isFinished: format === "json" || text.endsWith("\n") };
 }
 
 /** An export of one key is also a valid object, but has a mark. */

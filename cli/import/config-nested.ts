@@ -72,7 +72,7 @@ function valueIn(text: string, depth: number): Value {
   if (text === "{}") return [];
   if (!text.startsWith("[") || !text.endsWith("]")) return text;
   try {
-    const { value } = parseJsonValue(text);
+    const value = parseJsonValue(text);
     return jsonText(value, { depth, charactersMax: text.length }) === text ? value : text;
   } catch (error) {
     if (error instanceof LineError) return text;

@@ -11,10 +11,10 @@ import { DEPTH_MAX, type Setting, TOO_DEEP } from "./config-formats.ts";
 import { type Entry, jsonText, Literal, NULL, type Value } from "./config-values.ts";
 import { NamedKeys } from "./named-keys.ts";
 import { NESTING_MAX } from "./yaml-pieces.ts";
-import { parseYamlValue, type YamlValue } from "./yaml-values.ts";
+import { parseYamlValue } from "./yaml-values.ts";
 
 /** @throws LineError */
-export function parseJsonValue(text: string): YamlValue {
+export function parseJsonValue(text: string): Value {
   // The syntax check holds a set of names for each level.
   if (jsonExcess(text, Number.POSITIVE_INFINITY, NESTING_MAX) !== null) throw new LineError(TOO_DEEP);
   const { syntax } = jsonFaults(text);
@@ -27,7 +27,7 @@ export function parseJsonValue(text: string): YamlValue {
 }
 
 /** `note` is called after the last setting. @throws LineError */
-export function* settingsOf({ value: root, warnings }: YamlValue, note: (text: string) => void): Generator<Setting> {
+export function* settingsOf(root: Value, note: (text: string) => void): Generator<Setting> {
   // The file has only comments or document markers.
   if ((root instanceof Literal ? root.text : root) === "") return;
   if (!Array.isArray(root)) throw new LineError("the file is not an object of names and values");
@@ -50,7 +50,6 @@ export function* settingsOf({ value: root, warnings }: YamlValue, note: (text: s
   }
 
   yield* flatten(root, "", 0);
-  for (const warning of warnings) note(`warning: ${warning}`);
   if (asJson.count > 0) note(`lists, null and empty objects are stored as JSON text: ${asJson}`);
   if (withSlash.count > 0) note(`kv export --nested will take the / in ${withSlash} for a further level`);
 }

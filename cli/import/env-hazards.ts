@@ -1,8 +1,9 @@
 /**
- * Finds the lines of an exported `.env` file that a shell or python-dotenv would execute or misread. No list of names
- * can be complete, so a file without a warning is not safe to source either.
+ * Refuses the settings that a shell, Docker or python-dotenv would execute or misread in a `.env` file. No list of
+ * names can be complete, so a file that passes is not safe to source either.
  */
 import { concat, utf8 } from "../../protocol/base/bytes.ts";
+import { LineError } from "../input/jsonl.ts";
 import type { Setting } from "./config-formats.ts";
 import { NamedKeys } from "./named-keys.ts";
 
@@ -21,33 +22,63 @@ const SPECIAL_NAMES = [
 ];
 const SPECIAL_NAME = new RegExp(`^(${SPECIAL_NAMES.join(" ").replaceAll(" ", "|")})$`);
 
-const HAZARDS: readonly { applies(setting: Setting): boolean; text(keys: NamedKeys): string }[] = [
+export interface EnvOptions {
+  /** False for readers that take the rest of the line as it is. */
+  readonly quotes?: boolean | undefined;
+  /** Names to write although a shell treats them specially. */
+  readonly allowNames?: readonly string[] | undefined;
+}
+
+interface Hazard {
+  readonly applies: (text: string) => boolean;
+  readonly text: (keys: NamedKeys) => string;
+}
+
+const NAME_HAZARDS: readonly Hazard[] = [
   {
-    applies: ([name]) => !/^[A-Za-z_]\w*$/.test(name),
+    applies: (name) => !/^[A-Za-z_]\w*$/.test(name),
     text: (keys) => `a shell would run the line as a command for ${keys}, whose name is not that of a variable`,
   },
   {
-    applies: ([name]) => SPECIAL_NAME.test(name),
+    applies: (name) => SPECIAL_NAME.test(name),
     text: (keys) => `a shell or its programs may execute or misread ${keys}, whose name has a special meaning there`,
   },
+];
+
+const LINE_BREAK: Hazard = {
+  applies: (value) => /[\n\r\0]/.test(value),
+  text: (keys) => `Docker would misread ${keys}, whose value has several lines or a NUL`,
+};
+
+const QUOTING_HAZARDS: readonly Hazard[] = [
   {
-    applies: ([, value]) => value.endsWith("\\"),
+    applies: (value) => value.endsWith("\\"),
     text: (keys) => `python-dotenv would lose ${keys}, whose value ends in a backslash, and maybe the lines after it`,
   },
   {
-    applies: ([, value]) => value.includes("\\\\"),
+    applies: (value) => value.includes("\\\\"),
     text: (keys) => `python-dotenv would read two backslashes as one in ${keys}`,
   },
   {
-    applies: ([, value]) => value.includes("${") && value.lastIndexOf("}") > value.indexOf("${"),
+    applies: (value) => value.includes("${") && value.lastIndexOf("}") > value.indexOf("${"),
     text: (keys) => `python-dotenv would expand \${…} in ${keys}`,
   },
 ];
 
-export function envWarnings(settings: readonly Setting[], prefix: Uint8Array): string[] {
-  return HAZARDS.flatMap(({ applies, text }) => {
+/** @throws LineError */
+export function checkEnv(settings: readonly Setting[], prefix: Uint8Array, options: EnvOptions): void {
+  const { quotes = true, allowNames = [] } = options;
+  const refuse = ({ text }: Hazard, found: readonly Setting[], otherwise: string): void => {
     const keys = new NamedKeys("key", NAMED_MAX);
-    for (const [name] of settings.filter(applies)) keys.add(concat([prefix, utf8(name)]));
-    return keys.count === 0 ? [] : [`${text(keys)}; --format json is exact`];
-  });
+    for (const [name] of found) keys.add(concat([prefix, utf8(name)]));
+    if (keys.count > 0) throw new LineError(`${text(keys)}; use --format json${otherwise}`);
+  };
+  for (const hazard of NAME_HAZARDS) {
+    const found = settings.filter(([name]) => hazard.applies(name) && !allowNames.includes(name));
+    refuse(hazard, found, ", or list the names that you expect in --allow-names");
+  }
+  for (const hazard of [LINE_BREAK, ...(quotes ? QUOTING_HAZARDS : [])]) {
+    const found = settings.filter(([, value]) => hazard.applies(value));
+    refuse(hazard, found, "");
+  }
 }

@@ -3,45 +3,34 @@
  * (decision 107).
  *
  * The first record of an export has `"version":{"exportOf":PREFIX}`, and the last has
- * `"version":{"exportedKeys":COUNT,"keysSum":SUM}`. Every released `kv import` ignores that field, but rejects other
- * lines and new fields. SUM adds up hashes of the prefix and of each key, so the order of the lines does not matter,
- * and exports may be concatenated. A file that lacks no records, but has other keys, is *edited*, and counts as one
- * without marks.
+ * `"version":{"exportedKeys":COUNT,"keysSum":SUM}`. A dump has them in lines of the type `mark`, because its records
+ * use that field. SUM adds up hashes of the prefix and of each key, so the order of the lines does not matter, and
+ * exports may be concatenated. A file that lacks no records, but has other keys, is *edited*, and counts as one without
+ * marks.
  */
-import { createHash } from "node:crypto";
-import { bytesField, bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { canonicalPrefixes, covers, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Fields, type KeyValue, LineError, part, recordLine } from "../input/jsonl.ts";
+import { addSums, hashOf, Marks } from "../input/marks.ts";
 import { printable } from "../terminal/text.ts";
 import { NamedKeys } from "./named-keys.ts";
 
-const SUM_BYTES = 6;
-
-export const MIXTURE = "so the result may be a mixture of several states";
-
 const overlap = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a);
-const addSums = (a: number, b: number): number => (a + b) % 2 ** (8 * SUM_BYTES);
-
-function hashOf(what: "prefix" | "key", bytes: Uint8Array): number {
-  return createHash("sha256").update(what).update(bytes).digest().readUIntBE(0, SUM_BYTES);
-}
 
 /** If `records` throws, no line has the closing mark. */
 export async function* markedLines(records: AsyncIterable<KeyValue>, prefix: Uint8Array): AsyncGenerator<string> {
-  const { key: exportOf, keyBase64: exportOfBase64 } = bytesField("key", prefix);
-  let mark: object | undefined = { exportOf, exportOfBase64 };
+  const marks = new Marks(prefix);
+  let mark: object | undefined = marks.opening;
   let held: KeyValue | null = null;
-  let [exportedKeys, keysSum] = [0, hashOf("prefix", prefix)];
   for await (const record of records) {
     if (held) {
       yield recordLine(held, mark);
       mark = undefined;
     }
     held = record;
-    exportedKeys++;
-    keysSum = addSums(keysSum, hashOf("key", record.key));
+    marks.add(record.key);
   }
-  if (held) yield recordLine(held, { ...mark, exportedKeys, keysSum });
+  if (held) yield recordLine(held, { ...mark, ...marks.closing });
 }
 
 /** Prefixes are latin1 strings. */
@@ -63,19 +52,20 @@ export class Extent {
     const { type = "key", version } = fields;
     if (type === "folder" && (fields.key ?? fields.keyBase64)) this.#folders.push(latin1(part(fields, "key")));
     if (type === "put" || type === "delete") this.#hasChanges = true;
-    if (type !== "key") return;
+    if (type !== "key" && type !== "mark") return;
     if (typeof version !== "object" || version === null) return;
     const mark = version as Fields;
     if ("exportOf" in mark || "exportOfBase64" in mark) {
       const prefix = part(mark, "exportOf");
       this.#sum = addSums(this.#sum, hashOf("prefix", prefix));
-      if (this.#prefixes.length < this.#ends) this.#isSpliced ||= !this.#endsReversedExport(part(fields, "key"));
+      if (this.#prefixes.length < this.#ends)
+        this.#isSpliced ||= !this.#endsReversedExport(type === "key" ? part(fields, "key") : null);
       this.#prefixes.push(latin1(prefix));
     }
     const { exportedKeys, keysSum } = mark;
     if (exportedKeys === undefined) return;
-    if (!Number.isSafeInteger(exportedKeys) || (exportedKeys as number) < 1)
-      throw new LineError("exportedKeys is not a positive integer");
+    if (!Number.isSafeInteger(exportedKeys) || (exportedKeys as number) < 0)
+      throw new LineError("exportedKeys is not a count");
     if (!this.isOpen) {
       const totals = { records: this.#records, sum: this.#sum };
       this.#earlyEnd = { exportedKeys: exportedKeys as number, keysSum: Number(keysSum), ...totals };
@@ -85,13 +75,15 @@ export class Extent {
     this.#statedSum = addSums(this.#statedSum, Number(keysSum));
   }
 
-  /** Whether the records from the early closing mark to this key are the exported ones, or more than those. */
-  #endsReversedExport(key: Uint8Array): boolean {
+  /**
+   * Whether the records from the early closing mark to this line are the exported ones, or more than those. `key` is
+   * null if the line is only a mark.
+   */
+  #endsReversedExport(key: Uint8Array | null): boolean {
     if (this.#earlyEnd === null) return false;
     const { exportedKeys, keysSum, records, sum } = this.#earlyEnd;
-    return (
-      this.#records + 1 - records > exportedKeys || addSums(this.#sum, hashOf("key", key)) === addSums(sum, keysSum)
-    );
+    const count = this.#records + (key ? 1 : 0) - records;
+    return count > exportedKeys || addSums(this.#sum, key ? hashOf("key", key) : 0) === addSums(sum, keysSum);
   }
 
   addRecord({ key }: KeyValue): void {
@@ -112,13 +104,10 @@ export class Extent {
     return this.#ends > 0 && !this.isMarked;
   }
 
-  /** Why the keys with this prefix may come from more than one state, or null. */
-  mixtureIn(prefix: string): string | null {
+  /** Whether the keys with this prefix may come from more than one state. */
+  hasOverlapIn(prefix: string): boolean {
     const sorted = this.#prefixes.filter((each) => this.#isEdited || overlap(each, prefix)).sort();
-    if (sorted.some((each, at) => sorted[at + 1]?.startsWith(each)))
-      return `the file has exports that overlap, ${MIXTURE}`;
-    const hasOthers = this.#isEdited && !this.isOpen && (this.#earlyEnd !== null || this.#records > this.#exported);
-    return hasOthers ? `the file has other keys than those that were exported, ${MIXTURE}` : null;
+    return sorted.some((each, at) => sorted[at + 1]?.startsWith(each));
   }
 
   /** Why the file may lack keys with this prefix that were meant to be in it, or null. */

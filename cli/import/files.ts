@@ -38,16 +38,16 @@ export interface ImportFile {
 export interface FileEvents {
   readonly onEtcdRevision: (revision: number) => void;
   readonly note: (text: string) => void;
-  /** Reports that the source has keys that are missing from the file. */
+  /** Reports data of the source that will be missing. @throws LineError unless the user accepts that */
   readonly omit: (text: string) => void;
-  /** Called at the end of a file of JSON lines. */
+  /** Accept a response of etcd whose values are all empty. */
+  readonly allowEmptyValues?: boolean | undefined;
+  /** Called at the end of a file of JSON lines, instead of `omit`. */
   readonly onExtent?: (extent: Extent) => void;
   /** Called if the source is proven to have all keys of the cluster. */
   readonly onProven?: () => void;
-  /** Whether importing a record now would delete the cluster's history. */
-  readonly risksHistory?: () => Promise<boolean>;
-  /** Called before such a record, if a check has found the output of etcdctl damaged or incomplete. */
-  readonly onPartial?: (why: string) => Promise<void>;
+  /** Whether importing a record now would delete the cluster's history. @throws CommandExit without consent to that */
+  readonly deletesHistory?: () => Promise<boolean>;
 }
 
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
@@ -132,20 +132,12 @@ function placed(error: unknown, place: string): unknown {
   return error instanceof LineError ? new LineError(`${place}: ${error.message}`) : error;
 }
 
-async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): AsyncGenerator<RecordGroup> {
+async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): AsyncGenerator<RecordGroup> {
   const extent = new Extent();
   let number = 0;
-  let isListing = false;
   let head: readonly Uint8Array[] = [];
   let last: LineRecord | null = null;
-  const inspect = (fields: Fields): void => {
-    extent.add(fields);
-    if (isListing || !("modRevision" in fields) || "type" in fields || "timeLeftMs" in fields) return;
-    isListing = true;
-    note(
-      "kv range, list and get do not print leases, so all these keys become permanent unless kv import gets --ttl; kv export includes them",
-    );
-  };
+  const inspect = (fields: Fields): void => extent.add(fields);
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
       if (last === null) head = lines;
@@ -165,7 +157,9 @@ async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): A
     const line = `line ${error instanceof LineError && error.unread ? number + 1 : number}`;
     throw placed(error, extent.isOpen ? `the export is cut short or damaged at ${line}` : line);
   }
-  onExtent?.(extent);
+  if (onExtent) return onExtent(extent);
+  const gap = extent.gapIn("");
+  if (gap !== null) omit(gap);
 }
 
 /** Names `--format` if the lines of a file without any valid record look like a configuration. */
@@ -197,7 +191,8 @@ function* groupOf(texts: readonly Uint8Array[], share: number | null, parse: (te
 }
 
 /**
- * Yields the records that `objects` extracts. `onDocument` gets the remaining JSON of each document, after its records.
+ * Yields the records that `objects` extracts. `onDocument` gets the remaining JSON of each document, after its records;
+ * an empty group follows.
  */
 async function* objectRecords(
   file: ImportFile,
@@ -217,7 +212,9 @@ async function* objectRecords(
       });
       if (objects.pendingBytes > LINE_BYTES_MAX) throw new LineError(`longer than ${LINE_BYTES_MAX} bytes`, true);
       isInRecords = false;
-      for (const text of objects.documents.splice(0)) onDocument(parsedDocument(text));
+      const documents = objects.documents.splice(0);
+      for (const text of documents) onDocument(parsedDocument(text));
+      if (documents.length > 0) yield { records: [], share: shareOf(file, bytesRead) };
       isInRecords = true;
     }
   } catch (error) {
@@ -245,16 +242,23 @@ function parsed(text: Uint8Array): Fields {
 
 const ETCD_FIELDS = /^(key|version|lease|(create|mod)(_r|R)evision)$/;
 
-async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: FileEvents): AsyncGenerator<RecordGroup> {
+const KEYS_ONLY =
+  "all values in etcd's response are empty; write it without --keys-only, or use kv import --allow-empty-values if they are meant to be";
+
+/** Yields no record of a response before it has shown a value, because `--keys-only` looks like empty values. */
+async function* etcdRecords(file: ImportFile, events: FileEvents): AsyncGenerator<RecordGroup> {
+  const { onEtcdRevision, omit, allowEmptyValues } = events;
   const objects = new JsonObjects(2);
-  let [count, withValue] = [0, 0];
+  let count = 0;
+  /** For each record whose response has not been checked. */
+  const hasValue: boolean[] = [];
   const recordOf = (fields: Fields): KeyValue => {
     const { key, value = "", lease = 0 } = fields;
     // etcd omits empty values, so a misspelled `value` field would import as an empty value.
     const unknown = value === "" && Object.keys(fields).find((name) => name !== "value" && !ETCD_FIELDS.test(name));
     if (unknown) throw new LineError(`unknown field ${JSON.stringify(unknown)}; ${UNCHANGED_ETCD}`);
     count++;
-    if (value !== "") withValue++;
+    hasValue.push(value !== "" || allowEmptyValues === true);
     // `JSON.parse` has rounded the id of the lease, but only its presence matters.
     const leased = Number(lease) === 0 ? {} : { lease: "etcd" };
     return { key: fromBase64(key, "key"), value: fromBase64(value, "value"), ...leased };
@@ -270,11 +274,15 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
     const found = Number(answer.count ?? 0);
     const own = Math.max(0, found - (answer.kvs?.length ?? 0));
     // A response that continues the previous one counts as its next page.
-    missing += own - (found === lacking ? lacking : 0);
+    const isNextPage = lacking > 0 && found === lacking;
+    missing += own - (isNextPage ? lacking : 0);
+    const values = hasValue.splice(0, answer.kvs?.length ?? 0);
+    if (values.length > 0 && !values.includes(true) && !isNextPage) throw new LineError(KEYS_ONLY);
     hasMore = Boolean(answer.more);
     lacking = hasMore ? own : 0;
     isTold = false;
   };
+  const held: RecordGroup[] = [];
   for await (const group of objectRecords(file, objects, recordOf, onAnswer)) {
     // The revision is needed before the records, when their response may not have ended yet.
     if (group.records.length > 0 && (!isTold || objects.documents.length > 0)) {
@@ -282,13 +290,14 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
         onEtcdRevision(revisionOf(/"revision":\s*"?([^\s",}]+)[\s",}]/.exec(text)?.[1]));
       isTold = true;
     }
-    yield group;
+    held.push(group);
+    const isOneResponse = objects.documents.length === 0;
+    if ((isOneResponse && hasValue.includes(true)) || !hasValue.includes(false)) yield* held.splice(0);
   }
   const todo = "write it without --limit and --count-only";
   if (missing > 0 && count === 0) throw new LineError(`the file has none of the keys that etcd found; ${todo}`);
   if (missing > 0) omit(`the file has only ${count} of the ${count + missing} keys that etcd found; ${todo}`);
   else if (hasMore) omit(`etcd has more keys than the file; ${todo}`);
-  if (count > 0 && withValue === 0) note("all values in the file are empty; was it written with --keys-only?");
 }
 
 /** An etcdctl response whose records `JsonObjects` has extracted and replaced with 0 in `kvs`. */
@@ -335,7 +344,7 @@ function listAdvice(fields: Fields): string {
   return `if its values are base64, add the field with: jq 'map({flags: 0} + .)'; only if they are plain text, ${lines}`;
 }
 
-async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGenerator<RecordGroup> {
+async function* consulRecords(file: ImportFile, { note, omit }: FileEvents): AsyncGenerator<RecordGroup> {
   let flagged = 0;
   const recordOf = (fields: Fields): KeyValue => {
     const { key, flags, value, ...others } = fields;
@@ -359,7 +368,7 @@ async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGene
       "the file contains data other than a list of records; import the unchanged output of consul kv export",
     );
   });
-  if (flagged > 0) note(`the flags of ${flagged} of the keys were not copied, because keys have no flags here`);
+  if (flagged > 0) omit(`the flags of ${flagged} of the keys cannot be copied, because keys have no flags here`);
   note(
     "the Consul export does not record which keys were held by sessions; only lock and semaphore keys were recognized",
   );

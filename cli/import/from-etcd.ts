@@ -2,9 +2,11 @@
  * Copies the keys of a running etcd (docs/guides/coming-from-etcd.md). Guarantees:
  * - All keys come from one revision of etcd.
  * - The keys of a lock's holder and waiters are created in etcd's order, so the lock keeps its holder.
- * - The copy succeeds only if a second read of both sides finds each copied key equal.
+ * - The copy succeeds only if a second read of both sides finds each copied key equal, and etcd's keys have not
+ *   changed.
  */
 
+import { createHash, type Hash } from "node:crypto";
 import type { Bounds, EtcdClient, EtcdEntry } from "../../apps/etcd/index.ts";
 import { bytesOf, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
@@ -50,9 +52,9 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
     throw usageError("this endpoint is served by kv etcd for the destination cluster; specify etcd's address");
   }
   const v2Keys = await etcd.v2Keys();
-  noteV2Keys(arrival, v2Keys);
   if (v2Keys?.length && count === 0 && bounds.to === null)
     throw new CommandExit(EXIT.REFUSED, "nothing was imported, because etcd has only v2 keys");
+  checkV2Keys(move, v2Keys);
   arrival.expectRevision(revision);
   arrival.note(`copying ${count === 1 ? "the key" : `the ${count} keys`} that etcd has at revision ${revision}`);
   const leases = new CopiedLeases(kv, (id) => etcd.leaseSeconds(id));
@@ -60,13 +62,15 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
     const begun = { ...move, revision, count, leases, begunMs: performance.now() };
     const imported = await importRecords(kv, recordsOf(begun), progressOn(io, { label: "copied", unit: "keys" }));
     arrival.note(`copied ${counted(imported.imported, "key")}; comparing both sides`);
-    const equal = await compare(begun);
+    const digest = createHash("sha256");
+    const equal = await compare(begun, digest);
     const newest = (await etcd.count(bounds)).revision;
-    if (newest > revision) {
-      arrival.note(
-        `etcd advanced to revision ${newest} during the copy, and these changes were not copied; stop its writers and import again`,
+    // The revision also advances with keys outside of the bounds.
+    if (newest > revision && (await digestAt(move, newest)) !== digest.digest("hex"))
+      omit(
+        arrival,
+        `etcd's keys changed during the copy, and these changes were not copied; stop its writers and import again`,
       );
-    }
     await leases.renewAll();
     const { copied, renamed } = leases.counts;
     if (copied > 0)
@@ -83,13 +87,37 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
   }
 }
 
-function noteV2Keys(arrival: Arrival, keys: readonly string[] | null): void {
+/** @throws CommandExit unless the user accepts an incomplete import */
+function omit(arrival: Arrival, text: string): void {
+  try {
+    arrival.omit(text);
+  } catch (error) {
+    throw error instanceof LineError ? new CommandExit(EXIT.REFUSED, error.message) : error;
+  }
+}
+
+function addEntry(digest: Hash, { key, value, lease }: EtcdEntry): void {
+  digest.update(`${key.length} ${value.length} ${lease} `).update(key).update(value);
+}
+
+async function digestAt({ etcd, bounds }: Move, revision: number): Promise<string> {
+  const digest = createHash("sha256");
+  for await (const page of etcd.pages(bounds, revision)) for (const entry of page) addEntry(digest, entry);
+  return digest.digest("hex");
+}
+
+function checkV2Keys({ arrival, bounds }: Move, topLevel: readonly string[] | null): void {
+  const prefix = bounds.to === null ? "" : latin1(bounds.from);
+  const keys = topLevel?.filter((key) => {
+    const name = latin1(utf8(key));
+    return name.startsWith(prefix) || prefix.startsWith(name);
+  });
   if (keys?.length === 0) return;
   const named = new NamedKeys();
   for (const key of keys ?? []) named.add(utf8(key));
   const found = keys ? `etcd's v2 store has ${named} at its top level` : "etcd's v2 store could not be listed";
   const todo = "list them with ETCDCTL_API=2 etcdctl ls --recursive, and copy those that you need with kv put";
-  arrival.omit(`${found}; v2 keys are neither copied nor compared, so ${todo}`);
+  omit(arrival, `${found}; v2 keys are neither copied nor compared, so ${todo}`);
 }
 
 /** The record to write for an etcd entry; null if it is skipped. */
@@ -105,7 +133,7 @@ async function* recordsOf(begun: Begun): AsyncGenerator<RecordGroup> {
   const isCopied = ({ lease }: EtcdEntry): boolean => lease === undefined || arrival.leasedKeys !== "skip";
   const queued: (ImportRecord & { readonly createRevision: number })[] = [];
   // The first write deletes the history, so find out before it whether etcd's keys can all be copied.
-  if (await arrival.risksHistory())
+  if (count > 0 && (await arrival.deletesHistory()))
     for await (const page of wholePages(begun)) page.filter(isCopied).forEach(requireFit);
   let read = 0;
   for await (const page of wholePages(begun)) {
@@ -176,8 +204,8 @@ function mayHaveExpired({ ttl }: ImportRecord, { begunMs }: Begun): boolean {
   return ttl !== undefined && performance.now() - begunMs >= ttl * 1_000;
 }
 
-/** Returns the number of equal keys. @throws CommandExit if a key differs */
-async function compare(begun: Begun): Promise<number> {
+/** Returns the number of equal keys, and adds etcd's entries to `digest`. @throws CommandExit if a key differs */
+async function compare(begun: Begun, digest: Hash): Promise<number> {
   const { kv, etcd, bounds, revision, count, arrival, io } = begun;
   const progress = progressOn(io, { label: "compared", unit: "keys" });
   const [different, further] = [new NamedKeys(), new NamedKeys()];
@@ -186,6 +214,7 @@ async function compare(begun: Begun): Promise<number> {
   try {
     let here = (await entries.next()).value;
     for await (const page of etcd.pages(bounds, revision)) {
+      for (const entry of page) addEntry(digest, entry);
       for (const entry of await arrival.withoutPolicy(page, new NamedKeys())) {
         const wanted = wantedFor(entry, begun);
         if (!wanted) continue;

@@ -12,10 +12,6 @@ export class NamedKeys {
     this.#namedMax = namedMax;
   }
 
-  get first(): string | undefined {
-    return this.#first[0];
-  }
-
   add(key: Uint8Array): void {
     if (this.count++ < this.#namedMax) this.#first.push(printable(key.subarray(0, 100)));
   }

@@ -20,7 +20,7 @@ export function withLoadingCommands(
   const kv = programWord("kv", io);
   const isPiped = isPipe(file);
   const dump = unbroken(shellPath(unusedName(isPiped ? "snapshot" : parse(file).name)));
-  // A pipe would not do: a restore deletes the keys that a dump lacks if it breaks off, and asks on stdin.
+  // A pipe would not do: a restore asks on stdin, and an import checks only a file before it writes.
   const first = `${kv} snapshot dump ${isPiped ? "FILE" : unbroken(shellPath(file))} --any-cluster > ${dump}`;
   const second = [kv, ...repeatedWords(command, { file, dump })].join(" ");
   const todo = `if you trust its origin, ${isPiped ? "save it as FILE, and " : ""}load its keys with`;

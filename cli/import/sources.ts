@@ -13,11 +13,11 @@ import { doubtAbout, warningsText } from "../snapshot/text.ts";
 import { knownViews, withVerified } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
+import { type Acceptance, requireAccepted } from "./arrival.ts";
 import { type FileEvents, type ImportFile, isFromEtcdctl, openFile, peeked, type Reader, readerOf } from "./files.ts";
 import type { RecordGroup } from "./records.ts";
 
 const GROUP_BYTES = 64 * 1024;
-const INCOMPLETE = "the input is incomplete";
 const WAITING =
   "reading the input to its end first, to protect the cluster's history; --keep-revision writes keys as they arrive";
 const FROM_SNAPSHOT =
@@ -29,8 +29,10 @@ export type Source = <T>(events: FileEvents, use: (groups: AsyncIterable<RecordG
 interface SourceOptions {
   /** Keys without this latin1 prefix may be left out. */
   readonly prefix?: string;
-  /** Read the output of etcdctl to its end before a record that deletes the cluster's history is imported. */
-  readonly checksEtcd?: boolean;
+  /** Accept a snapshot that only replaced keys have signed. */
+  readonly formerView?: boolean | undefined;
+  /** If given, a regular file is checked to its end first, and accepted as these options say. */
+  readonly check?: Acceptance;
 }
 
 /**
@@ -41,44 +43,39 @@ export async function openSource(
   io: Io,
   globals: Globals,
   file: string,
-  { prefix = "", checksEtcd = false }: SourceOptions,
+  { prefix = "", formerView, check }: SourceOptions,
 ): Promise<Source> {
-  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix });
+  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix, formerView });
   const open = async (unread: ImportFile): Promise<Source> => {
     const input = await peeked(unread);
     if (latin1(input.begin).startsWith(SNAPSHOT_MAGIC))
-      return await openSnapshot(io, globals, { file, prefix, pipe: input.stream });
-    const isChecked = checksEtcd && isFromEtcdctl(input.begin);
+      return await openSnapshot(io, globals, { file, prefix, formerView, pipe: input.stream });
     const reader = await readerOf(input);
-    if (isChecked && input.bytesTotal !== null) return await openCheckedEtcd(file, reader);
-    return (events, use) => use(isChecked ? heldWhileRisky(reader, events) : reader(events));
+    if (check && input.bytesTotal !== null) return await openChecked(file, reader, check);
+    return (events, use) => use(isFromEtcdctl(input.begin) ? heldWhileRisky(reader, events) : reader(events));
   };
   if (!isStdin(file)) return await open(openFile(file));
   return async (events, use) => (await open({ stream: io.stdin, bytesTotal: null }))(events, use);
 }
 
-/** Reads a regular file twice. @throws CommandExit (usage) if it is damaged */
-async function openCheckedEtcd(file: string, reader: Reader): Promise<Source> {
-  let [etcdRevision, isWhole] = [0, true];
+/** Reads a regular file twice. @throws CommandExit (usage) if it is damaged or incomplete */
+async function openChecked(file: string, reader: Reader, acceptance: Acceptance): Promise<Source> {
+  let etcdRevision = 0;
   const check: FileEvents = {
+    allowEmptyValues: acceptance.allowEmptyValues,
     note() {},
     onEtcdRevision(revision) {
       etcdRevision = Math.max(etcdRevision, revision);
     },
-    omit() {
-      isWhole = false;
-    },
+    omit: (text) => requireAccepted(text, acceptance),
   };
   try {
     for await (const _ of reader(check));
   } catch (error) {
-    if (!(error instanceof LineError)) throw error;
-    if (etcdRevision > 0)
-      throw usageError(`${error.message} (nothing was imported; kv import - < FILE imports the records before it)`);
+    throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
   }
   return async (events, use) => {
     events.onEtcdRevision(etcdRevision);
-    if (!isWhole) await events.onPartial?.(INCOMPLETE);
     return await use((await readerOf(openFile(file)))(events));
   };
 }
@@ -90,31 +87,23 @@ async function openCheckedEtcd(file: string, reader: Reader): Promise<Source> {
 async function* heldWhileRisky(reader: Reader, events: FileEvents): AsyncGenerator<RecordGroup> {
   // Serialized, because as objects a large input would exhaust the heap.
   const held: Buffer[] = [];
-  let isWhole = true;
-  let damage: LineError | null = null;
-  const omit = (text: string): void => {
-    isWhole = false;
-    events.omit(text);
-  };
-  try {
-    for await (const group of reader({ ...events, omit })) {
-      if (group.records.length === 0) continue;
-      if (held.length === 0 && !(await events.risksHistory?.())) yield group;
-      else if (held.push(serialize(group)) === 1) events.note(WAITING);
-    }
-  } catch (error) {
-    if (!(error instanceof LineError)) throw error;
-    damage = error;
+  for await (const group of reader(events)) {
+    if (group.records.length === 0) continue;
+    if (held.length === 0 && !(await events.deletesHistory?.())) yield group;
+    else if (held.push(serialize(group)) === 1) events.note(WAITING);
   }
-  if (damage || !isWhole) await events.onPartial?.(INCOMPLETE);
   for (const group of held) yield deserialize(group);
-  if (damage) throw damage;
 }
 
 async function openSnapshot(
   io: Io,
   globals: Globals,
-  { file, prefix, pipe }: { readonly file: string; readonly prefix: string; readonly pipe?: ImportFile["stream"] },
+  {
+    file,
+    prefix = "",
+    formerView,
+    pipe,
+  }: SourceOptions & { readonly file: string; readonly pipe?: ImportFile["stream"] },
 ): Promise<Source> {
   const known = await (async () => await knownViews(chooseCluster(globals)))().catch((error: unknown) => {
     if (!(error instanceof QuorateError) || error.code !== "CONFIG_MISSING") throw error;
@@ -126,6 +115,8 @@ async function openSnapshot(
         const doubt = summary.standing === "unproven" && doubtAbout(file, summary);
         if (doubt)
           throw new CommandExit(EXIT.REFUSED, `${doubt}; to trust it anyway, use the output of kv snapshot dump`);
+        if (summary.standing === "former" && !formerView)
+          throw new CommandExit(EXIT.REFUSED, `${doubtAbout(file, summary)}; if you trust it, add --former-view`);
         writeErr(io, warningsText(file, summary, known));
         events.onProven?.();
         return use(snapshotRecords(contents, prefix));

@@ -4,7 +4,7 @@
  * - The tree in memory has a bounded size, whatever the text is.
  * - The pieces together have the nodes that `parseDocument` would return.
  */
-import { Composer, CST, type Document, Lexer, type ParsedNode, Parser, visit } from "yaml";
+import { Composer, CST, type Document, Lexer, type ParsedNode, Parser, visit, type YAMLError } from "yaml";
 import { LineError } from "../input/jsonl.ts";
 import { DEPTH_MAX, TOO_DEEP } from "./config-formats.ts";
 
@@ -153,9 +153,17 @@ function compose(text: string, tokens: readonly CST.Token[], checksSpaces: boole
   if (!document) return null;
   if (checksSpaces) checkSpaces(text, document);
   const [error] = document.errors;
-  if (error) throw errorAt(text, error.pos[0], `not YAML (${error.message.slice(0, 200)})`);
+  if (error) throw errorAt(text, error.pos[0], `not YAML (${causeOf(error)})`);
   if (second) throw errorAt(text, second.range[0], "a second document begins; import each one separately");
   return document.contents;
+}
+
+/** The library's message without the text that it quotes, which may be a secret. */
+function causeOf({ code, message }: YAMLError): string {
+  if (code === "BAD_DQ_ESCAPE") return "Invalid escape sequence; write the exact text in single quotes";
+  if (code === "TAG_RESOLVE_FAILED") return "Invalid tag; put a value that begins with ! in quotes";
+  if (code === "BAD_SCALAR_START") return "A value that begins with this character needs quotes";
+  return message.replace(/(?<=\w): .*/s, "").slice(0, 200);
 }
 
 /** Text from a web page. YAML takes such indentation as part of the name, and such a colon as no separator. */

@@ -46,28 +46,28 @@ interface Anchor {
   readonly offset: number;
 }
 
-export interface YamlValue {
-  readonly value: Value;
-  readonly warnings: readonly string[];
-}
-
 /** `piecesEvery` is for tests. @throws LineError */
-export function parseYamlValue(text: string, piecesEvery?: number): YamlValue {
+export function parseYamlValue(text: string, piecesEvery?: number): Value {
   const drafter = new Drafter(text);
   const root = parseInPieces(text, (node, collection) => drafter.addPiece(node, collection), piecesEvery);
   const resolver = new Resolver(text);
   const value = resolver.resolve(root ? drafter.draftOf(root) : NO_VALUE);
-  const warning = (offsets: number[], what: string): string[] =>
-    offsets.length === 0 ? [] : [`${linesText(text, offsets)}: YAML takes ${what}`];
-  const warnings = [
-    ...warning(drafter.doubtfulComments, `the text from # on for a comment; ${QUOTE_IT}`),
-    ...warning(
-      Array.from(resolver.unusedAnchors, ({ offset }) => offset),
-      `the word that begins with & for an anchor, which no alias uses; ${QUOTE_IT}`,
-    ),
-    ...warning(drafter.paddedValues, "a no-break space (U+00A0) for a part of the value; remove it"),
-  ];
-  return { value, warnings };
+  const refuse = (offsets: number[], what: string): void => {
+    if (offsets.length > 0) throw new LineError(`${linesText(text, offsets)}: YAML takes ${what}`);
+  };
+  refuse(
+    drafter.doubtfulComments,
+    `the text from # on for a comment; ${QUOTE_IT}, or a space after the # of a comment`,
+  );
+  refuse(
+    Array.from(resolver.unusedAnchors, ({ offset }) => offset),
+    `the word that begins with & for an anchor, which no alias uses; ${QUOTE_IT}, or remove the anchor`,
+  );
+  refuse(
+    drafter.paddedValues,
+    "a no-break space (U+00A0) for a part of the value; remove it, or put the value in quotes",
+  );
+  return value;
 }
 
 function linesText(text: string, offsets: number[]): string {

@@ -13,8 +13,6 @@ export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly lease?: string | undefined;
-  /** The key expires, by a line of `kv get --time-left`, which does not name the lease. */
-  readonly hasTimeLeft?: true;
 }
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -41,6 +39,7 @@ const PASSED_OVER = [
 const KNOWN = new Set(["type", "key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
 /** The lines of `kv snapshot dump`, `kv list`, `kv watch` and `kv audit log` that are not entries. */
 const OTHER_TYPES: readonly unknown[] = [
+  "mark",
   "setting",
   "member",
   "administrator",
@@ -108,9 +107,9 @@ export function parseRecordLine(line: Uint8Array, inspect?: (fields: Fields) => 
   const { repeated } = jsonFaults(text);
   if (repeated !== null) throw new LineError(`${JSON.stringify(repeated)} is given twice; remove the duplicate`);
   // Lines made from etcd's JSON may have a number here, with 0 for no lease.
-  const lease = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
+  const id = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
+  const lease = id || (typeof fields.timeLeftMs === "number" ? "ttl" : "");
   const record = checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
-  if (typeof fields.timeLeftMs === "number") return { ...record, hasTimeLeft: true };
   return type === "put" && revision !== undefined ? { ...record, revision: Number(revision) } : record;
 }
 

@@ -16,7 +16,7 @@ const SETTINGS_MAX = 100_000;
 
 /** @throws CommandExit (usage) */
 export async function earlierConfig(io: Io, file: string, options: ConfigOptions): Promise<Earlier> {
-  const { settings, notes, endsInNewline } = await readConfig(io, file, options).catch((error: unknown) => {
+  const { settings, notes, isFinished } = await readConfig(io, file, options).catch((error: unknown) => {
     throw error instanceof LineError ? usageError(`${error.message}; nothing was changed`) : error;
   });
   if (settings.size > SETTINGS_MAX) {
@@ -24,13 +24,11 @@ export async function earlierConfig(io: Io, file: string, options: ConfigOptions
     throw usageError(`the file has more than ${SETTINGS_MAX} settings; ${todo}; nothing was changed`);
   }
   for (const note of notes) writeErr(io, `kv: ${note}\n`);
-  // JSON that is cut short does not parse.
-  if (options.format !== "json" && settings.size > 0 && !endsInNewline)
-    writeErr(io, "kv: warning: the file does not end in a newline, so it may be cut short\n");
   const values: EarlierValues = new Map();
   for (const setting of settings) {
     const { key, value } = encodeSetting(setting, options.prefix);
     values.set(latin1(key), value);
   }
-  return { values, lack: null, mixture: null, trust: "configuration", isKeysOnly: false };
+  const doubt = isFinished ? null : "the file does not end in a newline, so it may be cut short";
+  return { values, lack: null, doubt, isConfiguration: true };
 }

@@ -1,13 +1,11 @@
 /**
  * Reads the earlier state of a prefix for `kv restore`, and judges whether its source justifies a plan. A key that the
- * source lacks is deleted only if nothing in the source says that it may be incomplete.
+ * source lacks is deleted only if the source shows that it is complete, or the user says so.
  */
-import { latin1 } from "../../protocol/base/bytes.ts";
-import { isPolicyKey } from "../../protocol/governance/rules.ts";
+import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import { emptyingWarning, INERT_POLICY } from "../import/arrival.ts";
-import { Extent, MIXTURE } from "../import/extent.ts";
+import { Extent } from "../import/extent.ts";
 import type { FileEvents } from "../import/files.ts";
 import { NamedKeys } from "../import/named-keys.ts";
 import { openSource } from "../import/sources.ts";
@@ -19,44 +17,44 @@ import type { EarlierValues, Plan } from "./changes.ts";
 
 export interface Earlier {
   readonly values: EarlierValues;
-  /** Why the source may lack keys with the prefix, or null. */
+  /** How the source shows that it lacks data of the prefix, or null. */
   readonly lack: string | null;
-  /** Why the values may come from more than one state, or null. */
-  readonly mixture: string | null;
-  /** A marked file states its range and its end, but its values may have been edited. */
-  readonly trust: "proven" | "marked" | "configuration" | "none";
-  /** The source is from etcdctl and all its values are empty, as with `--keys-only`. */
-  readonly isKeysOnly: boolean;
+  /** Why nobody can tell whether it does, or null. */
+  readonly doubt: string | null;
+  readonly isConfiguration?: true;
 }
+
+export interface Consent {
+  readonly allowIncomplete?: true;
+  readonly deleteMissing?: true;
+}
+
+const UNMARKED = "the file does not say that it has all keys with the prefix, as an unedited one from kv export does";
 
 export async function earlierRevision(kv: BytesKv, prefix: Uint8Array, revision: bigint): Promise<Earlier> {
   const values: EarlierValues = new Map();
   for await (const { key, value, lease } of entriesWithLeases(kv, { prefix, revision }))
     values.set(latin1(key), lease ? null : value);
-  return { values, lack: null, mixture: null, trust: "proven", isKeysOnly: false };
+  return { values, lack: null, doubt: null };
 }
 
 /** @throws CommandExit, QuorateError SNAPSHOT_INVALID */
 export async function earlierFile(
   io: Io,
   globals: Globals,
-  { file, prefix, keepNew }: { readonly file: string; readonly prefix: Uint8Array; readonly keepNew: boolean },
+  {
+    file,
+    prefix,
+    formerView,
+  }: { readonly file: string; readonly prefix: Uint8Array; readonly formerView?: true | undefined },
 ): Promise<Earlier> {
   const start = latin1(prefix);
   const values: EarlierValues = new Map();
-  const seen = {
-    extent: new Extent(),
-    omitted: null as string | null,
-    isEtcd: false,
-    hasValue: false,
-    isProven: false,
-  };
+  const seen = { extent: new Extent(), omitted: null as string | null, isProven: false };
   const repeated = new NamedKeys();
   const events: FileEvents = {
     note: (text) => writeErr(io, `kv: ${text}\n`),
-    onEtcdRevision() {
-      seen.isEtcd = true;
-    },
+    onEtcdRevision() {},
     onProven() {
       seen.isProven = true;
     },
@@ -64,19 +62,18 @@ export async function earlierFile(
       seen.extent = extent;
     },
     omit(text) {
-      if (!keepNew) throw usageError(`${text}, or add --keep-new; nothing was changed`);
       seen.omitted = text;
     },
   };
-  const source = await openSource(io, globals, file, { prefix: start });
+  const source = await openSource(io, globals, file, { prefix: start, formerView });
   try {
     await source(events, async (groups) => {
       for await (const { records } of groups) {
         for (const { key, value, lease } of records) {
-          seen.hasValue ||= value.length > 0;
           const name = latin1(key);
           if (!name.startsWith(start)) continue;
-          if (values.has(name)) repeated.add(key);
+          const before = values.get(name);
+          if (before && !sameBytes(before, value)) repeated.add(key);
           values.set(name, lease ? null : value);
         }
       }
@@ -84,47 +81,40 @@ export async function earlierFile(
   } catch (error) {
     throw error instanceof LineError ? usageError(`${error.message}; nothing was changed`) : error;
   }
-  const { extent, omitted, isEtcd, hasValue, isProven } = seen;
+  const { extent, omitted, isProven } = seen;
+  if (extent.hasOverlapIn(start) || repeated.count > 0) {
+    const what = repeated.count > 0 ? `several values for ${repeated}` : "exports that overlap";
+    const todo = "keep only one state in it, or use kv import, where the last value wins";
+    throw usageError(`the file has ${what}, so it mixes several states; ${todo}; nothing was changed`);
+  }
   return {
     values,
     lack: omitted ?? extent.gapIn(start) ?? extent.limitIn(start),
-    mixture: extent.mixtureIn(start) ?? (repeated.count > 0 ? `the file repeats ${repeated}, ${MIXTURE}` : null),
-    trust: isProven ? "proven" : extent.isMarked ? "marked" : "none",
-    isKeysOnly: isEtcd && !hasValue,
+    doubt: isProven || extent.isMarked ? null : UNMARKED,
   };
 }
 
-/**
- * Returns the warnings about changes that may rest on a wrong source.
- * @throws CommandExit (usage) if they would destroy data
- */
-export function judgeSource({ lack, mixture, trust, isKeysOnly }: Earlier, { changes, shared }: Plan): string[] {
-  const [deleted, emptied] = [new NamedKeys(), new NamedKeys()];
-  for (const { key, value, present } of changes) {
-    if (!value) deleted.add(key);
-    else if (value.length === 0 && present?.valueBytes) emptied.add(key);
+/** @throws CommandExit (usage) unless the source justifies the plan */
+export function judgeSource(
+  { lack, doubt, isConfiguration }: Earlier,
+  { changes, shared }: Plan,
+  consent: Consent,
+): void {
+  const deleted = new NamedKeys();
+  for (const { key, value } of changes) if (!value) deleted.add(key);
+  const refusal = (why: string, todo: string): Error => {
+    const what = deleted.count > 0 ? `The restore would delete ${deleted}, so nothing` : "Nothing";
+    return usageError(`${why}. ${what} was changed; ${todo}`);
+  };
+  if (lack !== null && !consent.allowIncomplete)
+    throw refusal(lack, "use a complete source, or add --allow-incomplete to restore what it has, and delete nothing");
+  if (deleted.count === 0) return;
+  if (isConfiguration && shared === 0) {
+    throw refusal(
+      "the file has none of the present keys, so it may be the wrong one, or another command's output",
+      "check --prefix; to replace all keys, restore with --keep-new first, and then without",
+    );
   }
-  if (lack !== null && deleted.count > 0) {
-    const todo = "use a complete export of the prefix, or add --keep-new to delete nothing";
-    throw usageError(`${lack}. The restore would delete ${deleted}, so nothing was changed; ${todo}`);
-  }
-  if (trust === "configuration" && deleted.count > 0 && shared === 0) {
-    const why = "the file has none of the present keys, so it may be the wrong one, or another command's output";
-    const todo = "check --prefix; to replace all keys, restore with --keep-new first, and then without";
-    throw usageError(`${why}. The restore would delete ${deleted}, so nothing was changed; ${todo}`);
-  }
-  if (isKeysOnly && emptied.count > 0) {
-    const todo = "write the file without --keys-only, or use kv import if the values are meant to be empty";
-    throw usageError(`the restore would empty ${emptied}, so nothing was changed; ${todo}`);
-  }
-  const warnings = [lack, mixture].filter((text) => text !== null);
-  if (changes.some(({ key, value }) => value && isPolicyKey(latin1(key)))) warnings.push(`restored ${INERT_POLICY}`);
-  if (trust === "none" && deleted.count > 0) {
-    const why = "the file does not say that it has all keys with the prefix, as one from kv export does";
-    warnings.push(`${why}; the restore deletes ${deleted} that it lacks, unless you add --keep-new`);
-  }
-  if (trust === "configuration" && deleted.count > 0)
-    warnings.push(`the restore deletes ${deleted} that the file lacks, unless you add --keep-new`);
-  if (trust !== "proven" && emptied.count > 0) warnings.push(emptyingWarning("restore", `${emptied.first}`));
-  return warnings;
+  if (doubt !== null && !consent.deleteMissing)
+    throw refusal(doubt, "add --delete-missing if the file is complete, or --keep-new to delete nothing");
 }

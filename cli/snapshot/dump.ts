@@ -2,9 +2,10 @@
  * A snapshot's content as JSON lines. The lines and their order depend only on the content, not on the instance, the
  * time or the signers, so `diff` of two dumps shows just what has changed.
  */
-import { bytesField, bytesOf, hex } from "../../protocol/base/bytes.ts";
+import { bytesField, bytesOf, EMPTY, hex } from "../../protocol/base/bytes.ts";
 import type { ListedClient } from "../../protocol/ordering/grants.ts";
 import type { VerifiedSnapshot } from "../../server/snapshot/verify.ts";
+import { Marks } from "../input/marks.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
 
@@ -22,6 +23,8 @@ export async function writeDump(io: Io, snapshot: VerifiedSnapshot): Promise<voi
 }
 
 function* recordsOf({ summary: { level, view }, contents }: VerifiedSnapshot): Generator<object> {
+  const marks = new Marks(EMPTY);
+  yield { type: "mark", version: marks.opening };
   const settings = { level, mode: view.mode, f: view.f, threshold: view.administratorThreshold, ...contents.settings };
   for (const [name, value] of Object.entries(settings)) yield { type: "setting", name, value };
   for (const { id, host, signKey } of view.members) yield { type: "member", id, host, signKey: hex(signKey) };
@@ -31,6 +34,7 @@ function* recordsOf({ summary: { level, view }, contents }: VerifiedSnapshot): G
     yield { type: "name", of: hex(bytesOf(key)), name: contents.names.get(key) };
   }
   for (const [key, version] of contents.keys()) {
+    marks.add(bytesOf(key));
     const stamp = version.stamp?.();
     yield {
       type: "key",
@@ -44,6 +48,7 @@ function* recordsOf({ summary: { level, view }, contents }: VerifiedSnapshot): G
       writer: stamp?.writer ? hex(stamp.writer) : undefined,
     };
   }
+  yield { type: "mark", version: marks.closing };
 }
 
 function clientRecord(client: ListedClient): object {

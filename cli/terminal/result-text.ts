@@ -12,6 +12,7 @@ export interface ShownEntry extends ShownStamp {
   readonly createRevision: bigint;
   readonly modRevision: bigint;
   readonly version: number | bigint;
+  readonly lease?: string;
   readonly owner?: string | null;
   readonly timeLeftMs?: number | null;
 }
@@ -36,6 +37,7 @@ export function entryJson(entry: ShownEntry): string {
     createRevision: String(entry.createRevision),
     modRevision: String(entry.modRevision),
     version: Number(entry.version),
+    lease: entry.lease,
     ...stampFields(entry),
     owner: entry.owner,
     timeLeftMs: entry.timeLeftMs,

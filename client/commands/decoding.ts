@@ -1,13 +1,14 @@
 /**
  * Turns the entries that replicas send into those that callers get, with stamps and owners, and without invalid ones.
  */
-import { concat, latin1 } from "../../protocol/base/bytes.ts";
+import { concat, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { ownerNamed, type Succession } from "../../protocol/governance/permissions.ts";
 import { RuleFinder } from "../../protocol/governance/rules.ts";
 import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { CallOptions, Entry, EntryOptions, KeyEntry } from "../base/kv-types.ts";
 import { expected } from "../base/results.ts";
+import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
 import type { Commands } from "./commands.ts";
 import { isInvalidEntry, naming, sifted, type Undecoded } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
@@ -16,7 +17,7 @@ import { isBelowLevel, readStamped, stampOf, WriterNames, withStamp } from "./st
 /** The error of an invalid entry waits this long for each answer about its writer. */
 const WRITER_MS = 1_000;
 
-export type Decoding = EntryOptions & { readonly keysOnly?: boolean | undefined };
+export type Decoding = EntryOptions & LeaseOption & { readonly keysOnly?: boolean | undefined };
 
 export function undecoded(scope: Scope<unknown>, wire: Pick<WireEntry, "key" | "value">, revision: number): Undecoded {
   return { keyBytes: scope.seen(wire.key), value: wire.value, revision, writer: stampOf(wire).writer };
@@ -26,6 +27,7 @@ export function undecoded(scope: Scope<unknown>, wire: Pick<WireEntry, "key" | "
 export function entryOf<T>(scope: Scope<T>, wire: WireEntry, options: Decoding): KeyEntry | Entry<T> | null {
   const decode = () => (options.keysOnly ? scope.keyEntry(wire) : scope.entry(wire));
   const entry = sifted(options, decode, () => undecoded(scope, wire, wire.modRevision));
+  if (entry && options[WITH_LEASES] && wire.lease?.length) Object.assign(entry, { lease: hex(wire.lease) });
   return entry && (options.stamps || options.owner ? withStamp(entry, wire, { stamps: true }) : entry);
 }
 

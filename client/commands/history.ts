@@ -85,7 +85,7 @@ async function entriesOf<T>(
 ): Promise<(Entry<T> | null)[]> {
   try {
     const entries = wires.map(
-      (wire) => wire && (entryOf(scope, wire, { stamps, owner, onInvalid }) as Entry<T> | null),
+      (wire) => wire && (entryOf(scope, wire, { ...options, stamps, owner, onInvalid }) as Entry<T> | null),
     );
     if (owner) await ownersOf(commands, scope, options)(entries);
     if (options.timeLeft) await addTimeLeft(commands, scope, { revision, wires, entries }, options);

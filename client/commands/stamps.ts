@@ -16,6 +16,7 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import type { CallOptions, EntryOptions, Now, ReadOptions, StampOptions } from "../base/kv-types.ts";
 import { atLevel, crowdedOut, readResult, refusal } from "../base/results.ts";
+import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
 import type { ServiceProxy, UnorderedOptions } from "../session/service-proxy.ts";
 import type { Commands } from "./commands.ts";
 import { needsStamps } from "./invalid.ts";
@@ -53,7 +54,7 @@ export function isBelowLevel(error: unknown): boolean {
  */
 export function readStamped<R>(
   commands: Commands,
-  options: ReadOptions & EntryOptions,
+  options: ReadOptions & EntryOptions & LeaseOption,
   command: () => Read,
   decode: (result: StoreResult) => R,
 ): Promise<R> {
@@ -62,7 +63,7 @@ export function readStamped<R>(
     commands
       .read(options, () => atRevision(command()), decode)
       .catch((error: unknown) => (isBelowLevel(error) ? basic() : Promise.reject(error)));
-  const plain = options.timeLeft ? withLeases : basic;
+  const plain = options.timeLeft || options[WITH_LEASES] ? withLeases : basic;
   if (!needsStamps(options)) return plain();
   return commands
     .read(options, () => stamped(command()), unwrapped)

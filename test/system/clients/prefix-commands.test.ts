@@ -75,8 +75,8 @@ test("kv lists, exports, imports and restores the keys under a prefix", async ()
     expect(await out("get", "shop/b"), listing.join(" ")).toBe("newest\n");
   }
   const dump = saved(await out("snapshot", "dump", snapshot));
-  const warned = { code: 0, err: expect.stringContaining("the restore deletes 1 key (shop/new)") };
-  expect(await kv("restore", dump, "--prefix", "shop/", "--dry-run")).toMatchObject(warned);
+  const previewed = { code: 0, out: expect.stringContaining("delete\tshop/new"), err: "" };
+  expect(await kv("restore", dump, "--prefix", "shop/", "--dry-run")).toMatchObject(previewed);
   for (const source of [dump, snapshot]) {
     await client.delete("shop/c/2");
     expect(await kv("import", source)).toMatchObject({

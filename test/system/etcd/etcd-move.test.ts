@@ -170,9 +170,10 @@ test("kv import migrates data from etcdctl's JSON output, a restored etcd snapsh
   expect(restored.stdout, restored.stderr).toContain("compared 3 keys");
 
   if (HAS_V2) await fetch(`${url}/v2/keys/service/leader?value=one`, { method: "PUT" });
-  const second = await cluster.kv(["import", "--from-etcd", `${await freeAddress()},${url}`]);
+  expect((await cluster.kv(["import", "--from-etcd", url])).code).toBe(HAS_V2 ? 4 : 0);
+  const second = await cluster.kv(["import", "--from-etcd", `${await freeAddress()},${url}`, "--allow-incomplete"]);
   expect(second.stdout, second.stderr).toContain("compared 3 keys");
-  expect([second.stderr.includes("(/service)"), second.stdout.includes("incomplete")]).toEqual([HAS_V2, HAS_V2]);
+  expect(second.stderr.includes("(/service)")).toBe(HAS_V2);
 
   for (const line of ["user add root:secret", "user grant-role root root", "auth enable"])
     await ctl(...line.split(" "));

@@ -85,7 +85,7 @@ describe("kv import of files from etcdctl and Consul", () => {
   const etcdctl = { header: { cluster_id: 1e19, revision: 700_000_000 }, kvs, count: 3 };
   const consul = [
     { key: "a", flags: 0, value: base64('"}]') },
-    { key: "empty", flags: 42, value: "" },
+    { key: "empty", flags: 0, value: "" },
     { key: "lock", flags: Number(0x2ddc_cbc0_58a5_0c18n), value: "" },
   ];
 
@@ -116,22 +116,38 @@ describe("kv import of files from etcdctl and Consul", () => {
     expect(await kv(`import ${file}`)).toMatchObject({ code: 2, err: expect.stringContaining("nothing was imported") });
     expect([await listed(), (await kv("get own --revision 1")).out.trim()]).toEqual(["own\tnew\n", "old"]);
     writeFileSync(file, JSON.stringify(etcdctl));
-    expect(JSON.parse((await kv(`import ${file} -o json`)).out).imported).toBe(2);
+    expect(JSON.parse((await kv(`import ${file} --delete-history -o json`)).out).imported).toBe(2);
   });
 
   test.for([
-    ["has no keys", JSON.stringify({ header: etcdctl.header }), 0, 0],
-    ["is from etcdctl del", JSON.stringify({ header: etcdctl.header, deleted: 1 }), 0, 0],
-    ["has only leased keys", JSON.stringify({ ...etcdctl, kvs: kvs.slice(2), count: 1 }), 0, 0],
-    ["lacks keys", JSON.stringify({ ...etcdctl, count: 9 }), 0, 2],
-    ["is truncated", JSON.stringify(etcdctl).slice(0, -20), 2, 2],
-  ] as const)("keeps the history if stdin %s", async ([, file, code, imported]) => {
+    ["has no keys", JSON.stringify({ header: etcdctl.header }), 0, "keeps its history"],
+    ["is from etcdctl del", JSON.stringify({ header: etcdctl.header, deleted: 1 }), 0, "keeps its history"],
+    [
+      "has only leased keys",
+      JSON.stringify({ ...etcdctl, kvs: [{ ...kvs[0], lease: 7 }], count: 1 }),
+      0,
+      "keeps its history",
+    ],
+    ["lacks keys", JSON.stringify({ ...etcdctl, count: 9 }), 2, "--allow-incomplete"],
+    ["is truncated", JSON.stringify(etcdctl).slice(0, -20), 2, "truncated"],
+  ] as const)("keeps the history despite --delete-history if stdin %s", async ([, file, code, why]) => {
     const { kv } = newCluster();
     for (const value of ["old", "new"]) await kv(`put own ${value}`);
-    expect(await kv("import -", file)).toMatchObject({ code, err: expect.stringContaining("keeps its history") });
-    expect([(await kv("get own --revision 1")).out, Number((await kv("count")).out)]).toEqual(["old\n", 1 + imported]);
-    await kv("import -", JSON.stringify(etcdctl));
+    expect(await kv("import - --delete-history", file)).toMatchObject({ code, err: expect.stringContaining(why) });
+    expect([(await kv("get own --revision 1")).out, Number((await kv("count")).out)]).toEqual(["old\n", 1]);
+    await kv("import - --delete-history", JSON.stringify(etcdctl));
     expect((await kv("get own --revision 1")).err).toContain("COMPACTED");
+  });
+
+  test("deletes no history without --delete-history, whatever --yes or a terminal says", async () => {
+    const { kv, folder, listed } = newCluster();
+    const file = folder.in("etcd.json");
+    writeFileSync(file, JSON.stringify(etcdctl));
+    for (const value of ["old", "new"]) await kv(`put own ${value}`);
+    const refused = { code: 2, err: expect.stringContaining("--delete-history") };
+    expect(await kv(`import ${file} --yes`, "y\n", true)).toMatchObject(refused);
+    expect(await kv("import -", JSON.stringify(etcdctl))).toMatchObject(refused);
+    expect([await listed(), (await kv("get own --revision 1")).out]).toEqual(["own\tnew\n", "old\n"]);
   });
 
   test("reads the keys of an etcdctl file that arrives one byte at a time", async () => {
@@ -166,22 +182,22 @@ describe("kv import of files from etcdctl and Consul", () => {
       "record 2: key is not base64",
     ],
     [
-      "warns if an etcdctl file has fewer keys than its count says",
+      "fails if an etcdctl file has fewer keys than its count says",
       JSON.stringify({ ...etcdctl, count: 9 }),
-      0,
+      2,
       "only 3 of the 9 keys",
     ],
     [
-      "warns if an etcdctl file has no values, as with --keys-only",
+      "rejects an etcdctl file that has no values, as with --keys-only",
       JSON.stringify({ ...etcdctl, kvs: kvs.slice(1) }),
-      0,
+      2,
       "--keys-only",
     ],
     [
-      "warns that the flags of Consul keys are not copied",
-      JSON.stringify(consul),
-      0,
-      "the flags of 1 of the keys were not copied",
+      "fails if Consul keys have flags",
+      JSON.stringify([{ ...consul[0], flags: 42 }]),
+      2,
+      "the flags of 1 of the keys cannot be copied",
     ],
     [
       "rejects a Consul record with a namespace",
@@ -291,31 +307,30 @@ describe("kv import of files from etcdctl and Consul", () => {
       { ...etcdctl, kvs: kvs.slice(1), count: 2 },
     ];
     const { kv } = newCluster();
-    expect((await kv("import -", lines(pages.slice(0, 1)))).out).toContain("the import is incomplete");
-    expect((await kv("import - -o json", lines(pages.slice(0, 1)))).out).toContain('"incomplete":true');
-    expect((await kv("import -", lines(pages))).out).not.toContain("incomplete");
+    expect(await kv("import -", lines(pages.slice(0, 1)))).toMatchObject({ code: 2, out: "" });
+    expect((await kv("import - --allow-incomplete -o json", lines(pages.slice(0, 1)))).out).toContain(
+      '"incomplete":true',
+    );
+    expect(await kv("import - -o json", lines(pages))).toMatchObject({
+      code: 0,
+      out: expect.not.stringContaining("incomplete"),
+    });
   });
 
-  test("warns before a --keys-only file empties existing values, and asks for confirmation at a terminal", async () => {
+  test("refuses a response from --keys-only, also after another one, unless --allow-empty-values is given", async () => {
     const { kv, folder, listed } = newCluster();
     const file = folder.in("keys.json");
-    writeFileSync(file, JSON.stringify({ ...etcdctl, kvs: [{ key: base64("a") }], count: 1 }));
-    const warning = expect.stringMatching(/kv: warning: .* overwrite values with empty ones, beginning with a; /);
+    const keysOnly = { ...etcdctl, kvs: [{ key: base64("a") }], count: 1 };
+    const refused = { code: 2, err: expect.stringContaining("without --keys-only") };
     await kv("put a 1");
-    expect(await kv(`import ${file}`, "n\n", true)).toMatchObject({ code: 2, err: warning });
-    expect(JSON.parse((await kv("get a --revision 1 -o json")).out).value).toBe("1");
-    expect(await listed()).toBe("a\t1\n");
-    expect(await kv(`import ${file}`)).toMatchObject({ code: 0, err: warning });
-    expect((await kv(`import ${file}`)).err).not.toContain("overwrite");
-  });
-
-  test.each([
-    ["a JSON line with an empty value", '{"key":"a","value":""}'],
-    ["a Consul record with a null value", '[{"key":"a","flags":0,"value":null}]'],
-  ])("warns that %s would overwrite an existing value", async (_, file) => {
-    const { kv } = newCluster();
-    await kv("put a 1");
-    expect((await kv("import -", file)).err).toContain("overwrite values with empty ones");
+    for (const input of [lines([keysOnly]), lines([{ ...keysOnly, kvs: [{ key: base64("b"), value }] }, keysOnly])]) {
+      writeFileSync(file, input);
+      for (const source of [file, "-"])
+        expect(await kv(`import ${source} --keep-revision --yes`, input)).toMatchObject(refused);
+      expect(await listed()).toBe("a\t1\n");
+    }
+    await kv(`import ${file} --keep-revision --allow-empty-values`);
+    expect(await listed()).toBe("a\t\nb\tdb.example\n");
   });
 
   test("imports nothing if the cluster cannot raise its revision above etcd's, unless --keep-revision is given", async () => {
@@ -354,6 +369,7 @@ describe("kv import --from-etcd", () => {
     leasedKeys: ArrivalOptions["leasedKeys"],
     readAgain = entries,
     other: Partial<EtcdSource> = {},
+    options: Partial<ArrivalOptions> = {},
   ) {
     const target = newCluster(leasedKeys === "ttl" ? LEVEL_NEWEST : undefined);
     const io = testIo({ network: target.network });
@@ -372,7 +388,8 @@ describe("kv import --from-etcd", () => {
     const arrival = new Arrival(kv, io, {
       leasedKeys,
       leasedTtl: leasedKeys === "ttl" ? 3_600 : undefined,
-      keepRevision: false,
+      deleteHistory: true,
+      ...options,
     });
     return { ...target, io, arrival, copy: () => copyEtcd({ kv, etcd, bounds: ALL_KEYS, arrival, io }) };
   }
@@ -399,7 +416,7 @@ describe("kv import --from-etcd", () => {
         ["job/f1", WAITER],
       ]);
     }
-    for (const text of ["also has 1 key (own)", "1 of them got a new id", "these changes were not copied"]) {
+    for (const text of ["also has 1 key (own)", "1 of them got a new id"]) {
       expect(io.err()).toContain(text);
     }
   });
@@ -433,8 +450,12 @@ describe("kv import --from-etcd", () => {
   test.for([
     ["etcd also has v2 keys", ["/service"]],
     ["it cannot tell whether etcd has v2 keys", null],
-  ] as const)("reports the import as incomplete if %s", async ([, keys]) => {
-    const { io, arrival, copy } = await moving("skip", entries, { v2Keys: async () => keys && [...keys] });
+  ] as const)("copies nothing without --allow-incomplete if %s", async ([, keys]) => {
+    const v2 = { v2Keys: async () => keys && [...keys] };
+    const refused = await moving("skip", entries, v2);
+    await expect(refused.copy()).rejects.toMatchObject({ exitCode: 4 });
+    expect(await refused.listed()).toBe("");
+    const { io, arrival, copy } = await moving("skip", entries, v2, { allowIncomplete: true });
     await copy();
     expect([arrival.incomplete, io.err()]).toEqual([true, expect.stringContaining("v2 keys are neither copied")]);
   });
@@ -445,7 +466,7 @@ describe("kv import --from-etcd", () => {
   ] as const)("fails if etcd %s", async ([, count, text]) => {
     const { copy } = await moving("skip", entries, {
       count: async () => ({ count, revision: 6, cluster: "0123456789abcdef" }),
-      v2Keys: async () => ["/service"],
+      v2Keys: async () => (count === 0 ? ["/service"] : []),
     });
     await expect(copy()).rejects.toThrow(text);
   });
@@ -464,6 +485,25 @@ describe("kv import --from-etcd", () => {
     for (const value of ["old", "new"]) await kv(`put own ${value}`);
     expect(await copy().then(() => "copied", String)).toContain(outcome);
     expect((await kv("get own --revision 1")).out).toBe("old\n");
+  });
+
+  test("copies nothing into a cluster with a history without --delete-history", async () => {
+    const { kv, copy, listed } = await moving("skip", entries, {}, { deleteHistory: false });
+    await kv("put own 1");
+    await expect(copy()).rejects.toThrow("--delete-history");
+    expect(await listed()).toBe("own\t1\n");
+  });
+
+  test("fails if etcd's keys change during the copy", async () => {
+    const { copy } = await moving("skip", entries, {
+      async *pages(_, revision) {
+        yield revision === 6 ? entries : entries.slice(1);
+      },
+      count: vi
+        .fn(async () => ({ count: entries.length, revision: 7, cluster: "0123456789abcdef" }))
+        .mockResolvedValueOnce({ count: entries.length, revision: 6, cluster: "0123456789abcdef" }),
+    });
+    await expect(copy()).rejects.toThrow("these changes were not copied");
   });
 
   /** Fails after `answers` answers. */
@@ -508,21 +548,15 @@ describe("kv import --from-etcd", () => {
   });
 });
 
-test("kv import warns that leases are lost if its input is the output of kv range", async () => {
-  const { kv } = newCluster();
-  await kv("put a 1");
-  const { out } = await kv("range -o json");
-  expect(await kv("import -", out)).toMatchObject({ code: 0, err: expect.stringContaining("do not print leases") });
-});
-
-test("kv import --leased-keys ttl gives expiring keys a new TTL", async () => {
-  const { kv } = newCluster(LEVEL_NEWEST);
-  await kv("put a 1 --ttl 600");
-  const { out } = await kv("export");
-  expect((await kv("import - --ttl 1h", out)).err).toContain("--leased-ttl TIME");
-  expect(await kv("import - --leased-keys ttl", out)).toMatchObject({ code: 2 });
-  expect(await kv("import - --leased-keys ttl --ttl 1h", out)).toMatchObject({ code: 0, err: "" });
-  expect(JSON.parse((await kv("get a --time-left -o json")).out).timeLeftMs).toBeGreaterThan(3_000_000);
+test("kv import writes nothing from a file that is cut short or has an invalid line", async () => {
+  const [from, { kv, folder, listed }] = [newCluster(), newCluster()];
+  for (const key of ["a", "b"]) await from.kv(`put ${key} 1`);
+  const { out } = await from.kv("export");
+  for (const text of [out.slice(0, out.indexOf("\n")), `${out}oops\n`]) {
+    writeFileSync(folder.in("cut"), text);
+    expect(await kv(`import ${folder.in("cut")}`)).toMatchObject({ code: 2, out: "" });
+    expect(await listed()).toBe("");
+  }
 });
 
 test("kv import reads the lines of kv audit log, and the entries of kv verify", async () => {

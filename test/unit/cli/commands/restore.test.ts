@@ -27,7 +27,11 @@ async function check([, input, imported, restored]: Row): Promise<void> {
 
   expect(await kv("restore - --prefix p/ --yes", file)).toMatchObject(expected(restored));
   if (restored[0] !== 0) expect(await listed()).toBe(damaged);
-  else expect(await listed()).toMatch(/^a\told\np\/a\told\n(?!.*p\/new)/s);
+  // The option overrides a doubt, but no evidence that the file is incomplete.
+  const isDoubted = restored === UNMARKED;
+  if (restored[0] !== 0)
+    expect((await kv("restore - --prefix p/ --yes --delete-missing", file)).code).toBe(isDoubted ? 0 : restored[0]);
+  if (restored[0] === 0 || isDoubted) expect(await listed()).toMatch(/^a\told\np\/a\told\n(?!.*p\/new)/s);
   if (restored[0] === 0 && restored[1] === undefined)
     expect(await listed()).toBe(lines(KEYS.map((key) => `${key}\told`)));
   await kv("put p/a new");
@@ -47,8 +51,7 @@ const joined =
 const OK: Outcome = [0];
 const EXPORT = "export --prefix p/";
 const CUT = "its last line is missing";
-const OTHER = "other keys than those that were exported";
-const UNMARKED: Outcome = [0, "the restore deletes 1 key (p/new)"];
+const UNMARKED: Outcome = [2, "add --delete-missing"];
 const NO_KEY: Outcome = [2, "has no key that begins with p/, so a restore would delete every such key (now 5)"];
 const both = (code: number, err: string): [Outcome, Outcome] => [
   [code, err],
@@ -69,53 +72,44 @@ describe("the marks of an export", () => {
     ["an export in UTF-16", async (output) => Buffer.from(`\ufeff${lines(await output(EXPORT))}`, "utf16le"), OK, OK],
     ["two exports in one file", joined(of("export --prefix z"), of(EXPORT)), OK, OK],
     ["an export without marks", of(`${EXPORT} --no-marks`), OK, UNMARKED],
-    [
-      "an export with added records",
-      of(EXPORT, (all) => [...all, '{"key":"z","value":"old"}']),
-      [0, OTHER],
-      [0, OTHER],
-    ],
+    ["an export with added records", of(EXPORT, (all) => [...all, '{"key":"z","value":"old"}']), OK, UNMARKED],
     ...[0, 2, 9].map(
       (at): Row => [
         `a reversed export with a record added at position ${at}`,
         of(EXPORT, (all) => [...all.reverse().slice(0, at), '{"key":"z","value":"old"}', ...all.slice(at)]),
-        [0, OTHER],
-        [0, OTHER],
+        OK,
+        UNMARKED,
       ],
     ),
-    [
-      "an export with a renamed key",
-      of(EXPORT, (all) => all.map((line) => line.replace("p/b", "p/c"))),
-      OK,
-      [0, "the restore deletes 2 keys (p/b, p/new)"],
-    ],
+    ["an export with a renamed key", of(EXPORT, (all) => all.map((line) => line.replace("p/b", "p/c"))), OK, UNMARKED],
     [
       "an export with a renamed prefix",
       of("export --prefix a", (all) => all.map((line) => line.replace('"key":"', '"key":"p/'))),
       OK,
-      [0, "the restore deletes 4 keys"],
+      UNMARKED,
     ],
+    ["two exports of one prefix", joined(of(EXPORT), of(EXPORT)), OK, [2, "exports that overlap"]],
+    ["two exports of another prefix", joined(of("export"), of("export --prefix z")), OK, OK],
+    ["two exports without marks", joined(of("export --no-marks"), of("export --no-marks")), OK, UNMARKED],
     [
-      "two exports of one prefix",
-      joined(of(EXPORT), of(EXPORT)),
-      [0, "exports that overlap"],
-      [0, "exports that overlap"],
+      "an export and another value for a key",
+      joined(of(EXPORT), async () => records(["p/b"], "new")),
+      OK,
+      [2, "several values for 1 key (p/b)"],
     ],
-    ["two exports of another prefix", joined(of("export"), of("export --prefix z")), [0, "exports that overlap"], OK],
-    ["two exports without marks", joined(of("export --no-marks"), of("export --no-marks")), OK, [0, "repeats 4 keys"]],
     [
       "the tail of an export and the head of the next",
       joined(
         of(EXPORT, (all) => all.slice(1)),
         head,
       ),
-      ...both(0, "the end of one export"),
+      ...both(2, "the end of one export"),
     ],
     [
       "an export with an emptied value",
       of(EXPORT, (all) => all.map((line) => (line.includes("p/b") ? line.replace("old", "") : line))),
       OK,
-      [0, "overwrite values with empty ones"],
+      [0, ""],
     ],
     [
       "pieces of two exports that add up to the count",
@@ -123,8 +117,8 @@ describe("the marks of an export", () => {
         of(EXPORT, (all) => all.slice(2)),
         of("export", (all) => all.slice(0, 2)),
       ),
-      [0, OTHER],
-      [0, OTHER],
+      OK,
+      UNMARKED,
     ],
     ["an export without keys", of("export --prefix none"), OK, NO_KEY],
     ["an export of another prefix", of("export --prefix z"), OK, NO_KEY],
@@ -135,14 +129,14 @@ describe("the marks of an export", () => {
       [2, "the export covers only p/d/. The restore would delete 3 keys"],
     ],
     ["an export of one key", of("export --prefix p/a"), OK, [2, "covers only p/a."]],
-    ["the first line of an export", of(EXPORT, (all) => all.slice(0, 1)), ...both(0, CUT)],
-    ["the head of an export", head, ...both(0, CUT)],
-    ["an interrupted export followed by another one", joined(head, of("export --prefix z")), ...both(0, CUT)],
-    ["the tail of an export", of(EXPORT, (all) => all.slice(1)), ...both(0, "the first line of the export is missing")],
+    ["the first line of an export", of(EXPORT, (all) => all.slice(0, 1)), ...both(2, CUT)],
+    ["the head of an export", head, ...both(2, CUT)],
+    ["an interrupted export followed by another one", joined(head, of("export --prefix z")), ...both(2, CUT)],
+    ["the tail of an export", of(EXPORT, (all) => all.slice(1)), ...both(2, "the first line of the export is missing")],
     [
       "a filtered export",
       of(EXPORT, (all) => all.filter((line) => !line.includes("p/b"))),
-      ...both(0, "only 3 of the 4 keys"),
+      ...both(2, "only 3 of the 4 keys"),
     ],
     [
       "an export that ends inside a line",
@@ -174,7 +168,7 @@ describe("the marks of an export", () => {
     });
   });
 
-  test("let an incomplete export restore its keys with --keep-new, and both commands report it as incomplete", async () => {
+  test("let an incomplete export restore its keys with --allow-incomplete, and both commands report it as incomplete", async () => {
     const { kv, listed } = newCluster();
     await kv("import -", records(["p/a", "p/b"], "old"));
     const first = (await kv("export")).out.split("\n")[0];
@@ -184,14 +178,14 @@ describe("the marks of an export", () => {
       out: expect.stringContaining('"incomplete":true'),
       err: expect.stringContaining(CUT),
     };
-    expect(await kv("restore - --prefix p/ --keep-new --yes -o json", first)).toMatchObject(incomplete);
+    expect(await kv("restore - --prefix p/ --keep-new --yes", first)).toMatchObject({ code: 2, out: "" });
+    expect(await kv("restore - --prefix p/ --allow-incomplete --yes -o json", first)).toMatchObject(incomplete);
     expect(await listed()).toBe("p/a\told\np/b\told\n");
-    expect(await kv("import - -o json", first)).toMatchObject(incomplete);
+    expect(await kv("import - --allow-incomplete -o json", first)).toMatchObject(incomplete);
   });
 });
 
 describe("the output of other commands", () => {
-  const LEASES: Outcome = [0, "do not print leases"];
   const rejected = (command: string, err: string): Row => [`kv ${command}`, of(command), ...both(2, err)];
   const READS = [
     "get p/a",
@@ -204,14 +198,19 @@ describe("the output of other commands", () => {
     "lease grant 60",
   ];
   test.for<Row>([
-    ["kv range -o json", of("range -o json"), LEASES, UNMARKED],
-    ["kv range --stamps --owner --reverse -o json", of("range --stamps --owner --reverse -o json"), LEASES, LEASES],
-    ["kv range --limit 2 -o json", of("range --limit 2 -o json"), LEASES, [0, "the restore deletes 4 keys"]],
-    ["kv get -o json", of("get p/a -o json"), LEASES, [0, "the restore deletes 4 keys"]],
-    ["kv get --time-left -o json", of("get p/a --time-left -o json"), OK, [0, "the restore deletes 4 keys"]],
-    ["kv list -o json with a folder", of("list p/ -o json"), ...both(0, "does not print the keys in 1 folder (p/d/)")],
-    ["kv list -o json that begins with a folder", of("list -o json", (all) => all.slice(1)), LEASES, NO_KEY],
-    ["kv list -o json without folders", of("list p/ --delimiter : -o json"), LEASES, UNMARKED],
+    ["kv range -o json", of("range -o json"), OK, UNMARKED],
+    ["kv range --stamps --owner --reverse -o json", of("range --stamps --owner --reverse -o json"), OK, UNMARKED],
+    ["kv range --limit 2 -o json", of("range --limit 2 -o json"), OK, UNMARKED],
+    ["kv get -o json", of("get p/a -o json"), OK, UNMARKED],
+    ["kv get --time-left -o json", of("get p/a --time-left -o json"), OK, UNMARKED],
+    ["kv list -o json with a folder", of("list p/ -o json"), ...both(2, "does not print the keys in 1 folder (p/d/)")],
+    [
+      "kv list -o json that begins with a folder",
+      of("list -o json", (all) => all.slice(1)),
+      [2, "1 folder (p/)"],
+      NO_KEY,
+    ],
+    ["kv list -o json without folders", of("list p/ --delimiter : -o json"), OK, UNMARKED],
     ["kv history -o json", of("history p/a -o json"), OK, [2, "has only keys that changed"]],
     ["kv restore -o json", of("restore --revision 1 --prefix a --dry-run -o json"), ...both(2, 'unknown field "type"')],
     [
@@ -257,11 +256,11 @@ describe("the output of other commands", () => {
   test.for<Row>([
     ["etcdctl get -w json", etcd({ kvs }), OK, UNMARKED],
     ["etcdctl get -w json, page by page", etcd(page, { kvs: kvs.slice(2), count: 4 }), OK, UNMARKED],
-    ["etcdctl get -w json --limit", etcd(page), ...both(0, "only 2 of the 6 keys")],
+    ["etcdctl get -w json --limit", etcd(page), ...both(2, "only 2 of the 6 keys")],
     [
       "etcdctl get -w json --keys-only",
       etcd({ kvs: kvs.map(({ value: _, ...rest }) => rest) }),
-      ...both(0, "--keys-only"),
+      ...both(2, "--keys-only"),
     ],
     ["etcdctl get -w json --count-only", etcd({}), ...both(2, "none of the keys")],
     ["etcdctl get -w json without a match", etcd({ count: undefined }), OK, NO_KEY],
@@ -276,15 +275,8 @@ describe("the output of other commands", () => {
       ...both(2, "unknown field"),
     ],
     ["etcdctl get", async () => "p/a\nold\n", ...both(2, "not JSON")],
-    ["consul kv export", async () => JSON.stringify(consul), [0, "held by sessions"], [0, "held by sessions"]],
+    ["consul kv export", async () => JSON.stringify(consul), [0, "held by sessions"], UNMARKED],
   ])("%s", check);
-
-  test("kv restore warns, as kv import does, before a file without marks empties a value", async () => {
-    const { kv } = newCluster();
-    await kv("put p/a 1");
-    const { err } = await kv("restore - --prefix p/ --dry-run", records(["p/a"], ""));
-    expect(err).toContain("overwrite values with empty ones, beginning with p/a");
-  });
 });
 
 test("kv restore changes nothing if a rule forbids one change, unless --skip-forbidden is given", async () => {

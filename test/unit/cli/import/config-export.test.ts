@@ -1,12 +1,11 @@
 // Tier: slow-unit
-/** `kv export --nested`, and the warnings of `kv export --format env`. */
+/** `kv export --nested`, and the refusals of `kv export --format env`. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parse as parseYaml } from "yaml";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
 import type { Setting } from "../../../../cli/import/config-formats.ts";
 import { nestedJson, nestedYaml } from "../../../../cli/import/config-nested.ts";
-import { envWarnings } from "../../../../cli/import/env-hazards.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { newCluster } from "../commands/fake-cluster.ts";
 
@@ -64,16 +63,36 @@ test.for([
   ["A", "D:\\archive\\", "ends in a backslash"],
   ["A", "\\\\server", "two backslashes"],
   ["A", "Dear $\u007bcustomer}", "would expand"],
-  ["MY_PATH", "C:\\new $HOME $(date) {a}", null],
-] as const)("the warning about %s=%s in a .env file is: %s", ([name, value, why]) => {
-  const warnings = envWarnings([[name, value]], utf8("app/"));
-  expect(warnings).toEqual(why === null ? [] : [expect.stringContaining(why)]);
-  for (const warning of warnings) expect(warning).toContain(`(app/${name})`);
+  ["A", "1\nB=2", "several lines"],
+  ["A", "1\r", "several lines"],
+] as const)("a .env file with %s=%j is refused with: %s", async ([key, value, why]) => {
+  const { kv } = newCluster();
+  await kv("import -", JSON.stringify({ key: `app/${key}`, value }));
+  const { code, out, err } = await kv("export --format env --prefix app/");
+  expect({ code, out, err }).toEqual({ code: 2, out: "", err: expect.stringContaining(why) });
+  expect(err).toContain(`(app/${key})`);
 });
 
-test("a warning changes neither the .env file nor the exit code", async () => {
+test.for([
+  ["bWFkZSB1cA==", "", "bWFkZSB1cA=="],
+  ["https://zürich.example/?a=b", "", "https://zürich.example/?a=b"],
+  ["=ls", "", "'=ls'"],
+  ["C:\\new $HOME $(date) {a}", "", "'C:\\new $HOME $(date) {a}'"],
+  ["it's a\\", " --no-quotes", "it's a\\"],
+] as const)("the value %j is exported%s as %s", async ([value, flags, written]) => {
   const { kv } = newCluster();
-  await kv("put app/OPTIND 1");
-  const err = expect.stringMatching(/^kv: warning: .*app\/OPTIND/);
-  expect(await kv("export --format env --prefix app/")).toMatchObject({ code: 0, out: "OPTIND=1\n", err });
+  await kv("import -", JSON.stringify({ key: "MY_PATH", value }));
+  expect(await kv(`export --format env${flags}`)).toEqual({ code: 0, out: `MY_PATH=${written}\n`, err: "" });
+});
+
+test("--allow-names admits only the names that it lists", async () => {
+  const { kv } = newCluster();
+  await kv("import - --format env", "OPTIND=1\ndb.host=a\n");
+  expect(await kv("export --format env --allow-names db.host,PATH")).toMatchObject({ code: 2, out: "" });
+  const out = "OPTIND=1\ndb.host=a\n";
+  expect(await kv("export --format env --allow-names db.host,OPTIND")).toEqual({ code: 0, out, err: "" });
+});
+
+test.for(["json", "yaml", "env"])("an export as %s without settings exits with 1", async (format) => {
+  expect(await newCluster().kv(`export --format ${format} --prefix ap/`)).toMatchObject({ code: 1, out: "" });
 });

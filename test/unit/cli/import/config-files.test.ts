@@ -38,7 +38,10 @@ describe.for(CONFIG_FORMATS)("a configuration in the format %s", (format) => {
     await kv("put other 1");
     expect(await kv(`import - --format ${format} --prefix app/`, file)).toMatchObject({ code: 0, err: "" });
     expect((await kv("get app/version")).out).toBe("1.10\n");
-    expect(parse(format, (await kv(`export --format ${format} --prefix app/`)).out)).toEqual(SETTINGS);
+    const { pem: _, ...singleLines } = SETTINGS;
+    if (format === "env") await kv("delete app/pem");
+    const { out } = await kv(`export --format ${format} --prefix app/`);
+    expect(parse(format, out)).toEqual(format === "env" ? singleLines : SETTINGS);
   });
 
   test("gets advice without --format", async () => {
@@ -55,10 +58,11 @@ describe.for(CONFIG_FORMATS)("a configuration in the format %s", (format) => {
       const written = writeConfig(io, Readable.from([{ key: utf8(name), value: utf8(value) }]), {
         format,
         prefix: EMPTY,
+        allowNames: ["a.b"],
       });
-      if (format === "env" && (/[\r\0]/.test(value) || (value.includes("'") && /["\\$`]/.test(value))))
+      if (format === "env" && (/[\n\r\0]|\\\\|\\$/.test(value) || (value.includes("'") && /["\\$`]/.test(value))))
         return await expect(written)
-          .rejects.toThrow("cannot be quoted")
+          .rejects.toThrow("use --format json")
           .then(() => true);
       await written;
       expect(Object.entries(parse(format, io.out()))).toEqual([[name, value]]);
@@ -84,7 +88,7 @@ test.for<[ConfigFormat, string, object]>([
     { a: '[80,"007","no",true,"1",null,{"b":null}]', c: "null", d: "~" },
   ],
   ["yaml", "a: &a {x: 1}\nb: [{<<: [*a, {x: 2, y: 2}]}]", { "a/x": "1", b: '[{"x":1,"y":2}]' }],
-  ["yaml", "&k a: &v 1\nb: &v 2\nc: *v\nd: *k\n'<<': e", { a: "1", b: "2", c: "2", d: "a", "<<": "e" }],
+  ["yaml", "&k a: &v 1\nz: *v\nb: &v 2\nc: *v\nd: *k\n'<<': e", { a: "1", z: "1", b: "2", c: "2", d: "a", "<<": "e" }],
   ["yaml", "a: !!omap [x: 1, y: 2]", { "a/x": "1", "a/y": "2" }],
   ["yaml", '"\u00a0a": b:\u00a0c', { "\u00a0a": "b:\u00a0c" }],
   [
@@ -118,6 +122,11 @@ test.for<[ConfigFormat, string, string]>([
   ["yaml", "a:\n\tb: 1", "line 2: not YAML"],
   ["yaml", "a:\u00a01\nb: 2", "line 1: a no-break space"],
   ["yaml", "a:\n\u00a0\u00a0b: 1", "line 2: a no-break space"],
+  ["yaml", "a: 1\n\n# b\ncolor: #ff0000", "line 4: YAML takes the text from # on for a comment"],
+  ["yaml", "a: #fff\nb: 1px solid #ccc\nc: Issue #12", "lines 1, 2, 3: YAML takes the text from #"],
+  ["yaml", "password: &Xy7", "line 1: YAML takes the word that begins with &"],
+  ["yaml", "a: &Co Ltd", "line 1: YAML takes the word that begins with &"],
+  ["yaml", "a: \u00a015s", "line 1: YAML takes a no-break space"],
   ["json", '// note\n{"a":1}', "no comments"],
   ["json", '{"a":1,\n}', "trailing commas"],
   ["env", "A=1\nA=2", '"A" appears twice'],
@@ -131,17 +140,24 @@ test.for<[ConfigFormat, string, string]>([
 });
 
 test.for<[string, string | null]>([
-  ["a: 1\n\n# b\ncolor: #ff0000", "line 4: YAML takes the text from # on for a comment"],
-  ["a: #fff\nb: 1px solid #ccc\nc: Issue #12", "lines 1, 2, 3: YAML takes the text from #"],
-  ["password: &Xy7", "line 1: YAML takes the word that begins with &"],
-  ["a: &Co Ltd", "line 1: YAML takes the word that begins with &"],
-  ["a: \u00a015s", "line 1: YAML takes a no-break space"],
   ["a: [1]\nb: {}\nc: null", "stored as JSON text: 3 settings (a, b, c)"],
   ["a:\n  example.com/b: 1", "--nested will take the / in 1 name (example.com/b)"],
   ["a: # none\nb: 80 #default\nc: '#fff'\nd: #note\n  e: &e\nf: *e\ng: &g {h: 1}", null],
 ])("importing the YAML file %j says: %s", ([file, note]) => {
   const { notes } = parseConfig(utf8(file), { format: "yaml", prefix: EMPTY });
   expect(notes).toEqual(note === null ? [] : [expect.stringContaining(note)]);
+});
+
+test.for([">Zq7x", "|Zq7x", "@Zq7x", "!Zq7x!", "!a!Zq7x", "*Zq7x", "&Zq7x", "#Zq7x", '"\\UZq7x"', "]Zq7x", "'a'Zq7x"])(
+  "the error about the YAML value %s does not print it",
+  (value) => {
+    expect(() => parse("yaml", `db:\n  password: ${value}\n`)).toThrow(/^line 2: (?!.*q7)/s);
+  },
+);
+
+test("an import without settings fails", async () => {
+  const err = expect.stringContaining("no settings");
+  expect(await newCluster().kv("import - --format yaml", "")).toMatchObject({ code: 2, err });
 });
 
 test("aliases cannot expand a configuration beyond its limit", () => {
@@ -166,18 +182,17 @@ test.for(['{"port":1}', '{"header":"Welcome"}', '{"count":0,"port":1}'])(
   },
 );
 
-test("an export writes nothing if a key does not fit, and warns of a TTL", async () => {
+test("an export writes nothing if a key does not fit, or expires", async () => {
   const { kv } = newCluster(LEVEL_NEWEST);
   await kv("import - --format env --prefix a/ --ttl 60", "b=1");
-  await kv("put z -", Uint8Array.of(0xff));
+  await kv("import -", '{"key":"z","valueBase64":"/w=="}\n{"key":"a/c","value":"2"}');
   for (const [flags, why] of [
     ["json", "not UTF-8"],
-    ["env --prefix a", "not a valid name"],
-    ["yaml --prefix a/b", "no name"],
+    ["env --prefix a/", "1 key (a/b) will expire"],
+    ["env --prefix a --leased-keys skip", "not a valid name"],
+    ["yaml --prefix a/c", "no name"],
   ] as const)
     expect(await kv(`export --format ${flags}`)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(why) });
-  expect(await kv("export --format env --prefix a/")).toMatchObject({
-    out: "b=1\n",
-    err: expect.stringContaining("1 key will expire"),
-  });
+  expect((await kv("export --format env --prefix a/ --leased-keys skip")).out).toBe("c=2\n");
+  expect((await kv("export --format env --prefix a/ --leased-keys permanent")).out).toBe("b=1\nc=2\n");
 });

@@ -27,7 +27,10 @@ async function imported(input: string, flags: string) {
 }
 
 const timeLeft = (): Promise<string> => outputOf("get config --time-left -o json", "get session --time-left -o json");
-const kvs = [{ key: base64("config") }, { key: base64("session"), lease: 7587 }];
+const kvs = [
+  { key: base64("config"), value: base64("1") },
+  { key: base64("session"), lease: 7587 },
+];
 const consul = [
   { key: "config", flags: 0 },
   { key: "session", flags: Number(0x2ddc_cbc0_58a5_0c18n) },
@@ -38,10 +41,14 @@ describe.for<[string, () => Promise<string>]>([
   ["kv export", () => outputOf("export")],
   ["kv history", () => outputOf("history config -o json", "history session -o json")],
   ["kv get --time-left", timeLeft],
+  ["kv get", () => outputOf("get config -o json", "get session -o json")],
+  ["kv range", () => outputOf("range -o json")],
+  ["kv range --stamps", () => outputOf("range --stamps -o json")],
+  ["kv list", () => outputOf("list -o json")],
   ["kv snapshot dump", async () => dump],
   ["etcdctl", async () => JSON.stringify({ header: { revision: 5 }, kvs, count: 2 })],
   ["consul kv export", async () => JSON.stringify(consul)],
-])("the import of the output of %s", ([name, input]) => {
+])("the import of the output of %s", ([, input]) => {
   test.for([
     ["--leased-ttl 1h", [null, 1]],
     ["--leased-ttl 1h --ttl 2h", [2, 1]],
@@ -52,20 +59,17 @@ describe.for<[string, () => Promise<string>]>([
     expect(await imported(await input(), flags)).toEqual({ code: 0, err, hours });
   });
 
-  test("with --leased-keys ttl --ttl warns that permanent keys expire too", async () => {
-    const err = expect.stringMatching(/warning: beginning with config, permanent keys get the TTL .* --leased-ttl/);
-    expect(await imported(await input(), "--leased-keys ttl --ttl 1h")).toEqual({ code: 0, err, hours: [1, 1] });
-  });
-
   test("without options advises --leased-ttl", async () => {
-    const hours = [null, name.includes("--time-left") ? null : undefined];
+    const hours = [null, undefined];
     expect(await imported(await input(), "")).toEqual({ code: 0, err: expect.stringContaining("--leased-ttl"), hours });
   });
 });
 
-test.for(["--leased-keys skip --leased-ttl 1h", "--leased-keys permanent --leased-ttl 1h", "--leased-ttl 0"])(
-  "kv import %s is a usage error",
-  async (flags) => {
-    expect(await imported(dump, flags)).toMatchObject({ code: 2, hours: [undefined, undefined] });
-  },
-);
+test.for([
+  "--leased-keys skip --leased-ttl 1h",
+  "--leased-keys permanent --leased-ttl 1h",
+  "--leased-ttl 0",
+  "--leased-keys ttl --ttl 1h",
+])("kv import %s is a usage error", async (flags) => {
+  expect(await imported(dump, flags)).toMatchObject({ code: 2, hours: [undefined, undefined] });
+});

@@ -46,19 +46,13 @@ test.for([
 
 test("holds back the records from the first that would delete history, and keeps it if the input is damaged", async () => {
   const target = newCluster();
-  const { stdin, io, code, arrives } = piping(target);
+  const { stdin, io, code, arrives } = piping(target, "--delete-history");
   stdin.write(answer("a"));
   await arrives("a");
   await target.kv("put a 2");
   stdin.end(`${answer("b", 3_000_000_000)}{"header":`);
-  expect([await code, io.err()]).toEqual([
-    2,
-    expect.stringMatching(/reading the input to its end.*keeps its history/s),
-  ]);
-  expect([(await target.kv("get a --revision 1000000001")).out, await target.listed()]).toEqual([
-    "1\n",
-    "a\t2\nb\t1\n",
-  ]);
+  expect([await code, io.err()]).toEqual([2, expect.stringMatching(/reading the input to its end.*truncated/s)]);
+  expect([(await target.kv("get a --revision 1000000001")).out, await target.listed()]).toEqual(["1\n", "a\t2\n"]);
 });
 
 test("the reader keeps no text of responses that have ended", () => {

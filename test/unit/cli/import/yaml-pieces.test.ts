@@ -11,7 +11,7 @@ import { parseYamlValue } from "../../../../cli/import/yaml-values.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 
 function read(text: string, piecesEvery: number): unknown {
-  return JSON.parse(jsonText(parseYamlValue(text, piecesEvery).value, { depth: 0, charactersMax: 1e6 }) ?? "");
+  return JSON.parse(jsonText(parseYamlValue(text, piecesEvery), { depth: 0, charactersMax: 1e6 }) ?? "");
 }
 
 test("a document has the library's value, wherever it is cut", () => {

@@ -29,6 +29,8 @@ test.for([
   ["yaml", "# a: 1\n---\n", "no settings"],
   ["env", "\n", "no settings"],
   ["json", "{}", "no settings"],
+  ["yaml", "a: 1\nb: 2", "may be cut short"],
+  ["env", "a=1\nb=", "may be cut short"],
   ["json", "", "it is empty"],
   ["json", '{"a":"1",', "the text ends"],
   ["env", `a=1\n${"b".repeat(4_095)}=2\n`, "maximum is 4096"],
@@ -50,9 +52,17 @@ test("all keys are replaced by a restore with --keep-new, and one without", asyn
   expect(await listed()).toBe("app/z\t1\nother\t4\n");
 });
 
-test("a restore warns of a last line that may be cut short, and of what it deletes", async () => {
-  const { err } = await (await deployed()).kv("restore - --format env --prefix app/ --dry-run", "a=1\nb=");
-  expect(err).toMatch(/may be cut short\n.*deletes 1 key \(app\/c\).*\n.*empty ones, beginning with app\/b/);
+test.for([
+  ["env", "a=1\nb=2\nc=4", ""],
+  ["env", "a=1", " --keep-new"],
+  ["env", "a=1", " --delete-missing"],
+  ["json", '{"a":1}', ""],
+] as const)("the %s file %j needs no final newline%s", async ([format, input, flags]) => {
+  const { kv } = await deployed();
+  expect(await kv(`restore - --format ${format} --prefix app/ --yes${flags}`, input)).toMatchObject({
+    code: 0,
+    err: "",
+  });
 });
 
 test("a restore from a configuration without --format names that option", async () => {

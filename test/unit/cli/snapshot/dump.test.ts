@@ -136,9 +136,22 @@ test("kv restore reads a snapshot from stdin as a proven source", async () => {
   const earlier = await earlierFile(
     io,
     { cluster: keys.clusterPath, output: "simple" },
-    { file: "-", prefix: utf8("a"), keepNew: false },
+    { file: "-", prefix: utf8("a") },
   );
-  expect([earlier.trust, [...earlier.values.keys()]]).toEqual(["proven", ["a"]]);
+  expect([earlier.doubt, [...earlier.values.keys()]]).toEqual([null, ["a"]]);
+});
+
+test("the marks of a dump show a cut at any line, and accept its lines in reverse", async () => {
+  const lines = (await dump(start.put("a", "1").put("b", "2"))).out.trimEnd().split("\n");
+  const read = (some: string[]) =>
+    earlierFile(testIo({ stdin: some.join("\n") }), { output: "simple" }, { file: "-", prefix: utf8("a") });
+  for (const whole of [lines, lines.toReversed()]) expect(await read(whole)).toMatchObject({ lack: null, doubt: null });
+  for (let at = 1; at < lines.length; at++) {
+    expect((await read(lines.slice(0, at))).lack).toContain("last line is missing");
+    expect((await read(lines.slice(at))).lack).toContain("first line of the export is missing");
+  }
+  const unmarked = await read(lines.slice(1, -1));
+  expect([unmarked.lack, unmarked.doubt, unmarked.values.size]).toEqual([null, expect.any(String), 1]);
 });
 
 test("kv snapshot verify needs TMPDIR only for a pipe, and then names it", async () => {
