@@ -139,6 +139,7 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   ],
   [/^kv etcd$/, { options: "--listen 127.0.0.1:$PORT", until: /^ready/m }],
   [/^kv etcd/, { until: /^ready/m }],
+  [/^kv export .*--format/, { before: "kv put config/color red" }],
   [/^kv import settings/, { before: "echo 'color: red' >settings.yaml" }],
   [/^kv import/, { before: "kv put user/1 v; kv export >users.jsonl" }],
   [/old\/cluster/, { before: "ln -s . old; ln -s . new" }],
