@@ -141,6 +141,17 @@ test("kv restore reads a snapshot from stdin as a proven source", async () => {
   expect([earlier.doubt, [...earlier.values.keys()]]).toEqual([null, ["a"]]);
 });
 
+test("kv restore reads a snapshot that only replaced keys have signed only with --former-view", async () => {
+  const file = folder.in("s.qsnap");
+  const early = History.of(keys).put("a", "1").put("a", "2");
+  early.put("a", "3").rotate(0, 1, 2, 3).publishViews();
+  await early.writeSnapshot(file, { roots: { 0: 2, 1: 2 } });
+  const read = (formerView?: true) =>
+    earlierFile(testIo(), { cluster: keys.clusterPath, output: "simple" }, { file, prefix: utf8("a"), formerView });
+  await expect(read()).rejects.toMatchObject({ exitCode: 4, message: expect.stringContaining("--former-view") });
+  expect((await read(true)).values.size).toBe(1);
+});
+
 test("the marks of a dump show a cut at any line, and accept its lines in reverse", async () => {
   const lines = (await dump(start.put("a", "1").put("b", "2"))).out.trimEnd().split("\n");
   const read = (some: string[]) =>
