@@ -99,7 +99,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4: a leader that owes the service a batch for 2 T is replaced",
     foundBy: "test/unit/consensus/ordering/wake-time.test.ts",
     file: "server/consensus/suspicion/suspicion.ts",
-    find: 'if (isLate(waiting.wantedSinceUs)) return "BATCH_OVERDUE";',
+    find: 'if (isLate(waiting.wantedSinceUs, { excusedUntilUs: executingUntilUs })) return "BATCH_OVERDUE";',
     replace: "",
   },
   {
