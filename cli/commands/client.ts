@@ -2,7 +2,8 @@
 
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import type { ClientRights } from "../../client/base/client-rights.ts";
-import { quotedBytes, starWarning } from "../../client/base/text.ts";
+import { refuseStars } from "../../client/base/stars.ts";
+import { quotedBytes } from "../../client/base/text.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -26,7 +27,7 @@ import { clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, parseName, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
 import { administered } from "../view/administrators.ts";
 import { encryptionCommand } from "./client-encryption.ts";
@@ -88,6 +89,7 @@ function prefixesOf(
   options: GrantCommandOptions,
   { mayBeEmpty = false } = {},
 ): { read: Uint8Array[]; write: Uint8Array[] } {
+  if (!options.base64) refuseStars([options.read, options.write], "use --read-hex, --write-hex or --base64");
   const prefixes = (texts: readonly string[] = [], name: string): Uint8Array[] =>
     texts.map((text) => argumentIn(text, options, name));
   const read = [...prefixes(options.read, "--read"), ...(options.readHex ?? [])];
@@ -95,11 +97,6 @@ function prefixesOf(
   if (read.length + write.length === 0 && !mayBeEmpty)
     throw usageError("specify at least one prefix with --read or --write");
   return { read, write };
-}
-
-function printStarWarning(io: Io, { read, write }: Pick<ClientRights, "read" | "write">): void {
-  const warning = starWarning([...read, ...write].map(latin1));
-  if (warning !== null) writeErr(io, `warning: ${warning}\n`);
 }
 
 function addCommand(io: Io): Command {
@@ -123,7 +120,6 @@ function addCommand(io: Io): Command {
       const { globals, format } = invocationOf(io, command);
       const { name, expires } = options;
       const rights = prefixesOf(options);
-      printStarWarning(io, rights);
       const { id } = await withKv(globals, io, async (kv) => {
         const expiresMs = expires && (await kv.now()).timeMs + expires;
         return await kv.addClient({ identity: file, name, expiresMs, ...rights });
@@ -177,8 +173,6 @@ function grantCommand(io: Io): Command {
         [...(kept?.read ?? []), ...named.read],
         [...(kept?.write ?? []), ...named.write],
       ];
-      // The review of a proposal has this warning already.
-      if (!options.propose) printStarWarning(io, { read, write });
       const { name, expires } = options;
       const expiresMs = expires === undefined ? keptMs : (await clusterTimeMs(invocation, options)) + expires;
       const shown = { id, keys: hex(keys), read: read.map(prefixJson), write: write.map(prefixJson) };

@@ -1,5 +1,6 @@
 /** `kv rule`: the rules of prefixes, and the quotas of parties. */
 import { Command, InvalidArgumentError } from "commander";
+import { refuseStars } from "../../client/base/stars.ts";
 import type { PartyUsage, Rule } from "../../client/kv/party-types.ts";
 import { RULE_KINDS, type RuleKind } from "../../protocol/governance/rules.ts";
 import { withKv } from "../cluster/session.ts";
@@ -36,14 +37,11 @@ export function ruleCommand(io: Io): Command {
         examples: ["kv rule set names/ owned --shared --propose", "kv rule set config/ joint --propose"],
       }),
     )
-    .action((text: string, kind: RuleKind, options: ArgumentForm & { shared?: true }, command: Command) =>
-      submitJoint(io, command, {
-        type: "rule",
-        prefix: argumentIn(text, options, "PREFIX"),
-        kind,
-        shared: options.shared,
-      }),
-    );
+    .action((text: string, kind: RuleKind, options: ArgumentForm & { shared?: true }, command: Command) => {
+      if (!options.base64) refuseStars([[text]], "use --base64");
+      const prefix = argumentIn(text, options, "PREFIX");
+      return submitJoint(io, command, { type: "rule", prefix, kind, shared: options.shared });
+    });
   const remove = withJointOptions(new Command("delete"))
     .description("delete the rule for a prefix; its keys are kept")
     .addArgument(prefix())

@@ -118,7 +118,7 @@ export function takeFileContents(program: Command, { env }: Pick<Io, "env">, war
       warn(`${variable} must be a path; put the content of the file in ${variable}_DATA instead`);
       program.setOptionValueWithSource(option, `$${variable}`, "env");
     }
-    const content = readContentVariable(env, variable, warn);
+    const content = readContentVariable(env, variable);
     if (!content) continue;
     variableFiles.set(name, content);
     program.setOptionValueWithSource(option, name, "env");

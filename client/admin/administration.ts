@@ -18,10 +18,10 @@ import { pause, withAnySignal } from "../base/cancelling.ts";
 import { type ClientList, type ClientRights, clientRightsOf, nameStep, revocationStep } from "../base/client-rights.ts";
 import { grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
-import { CALL, checkOptions, type Known, kindOf, warnOnce } from "../base/options.ts";
+import { CALL, checkOptions, invalidCall, type Known, kindOf } from "../base/options.ts";
 import type { Clock } from "../base/ports.ts";
 import { levelTooLow, unexpected } from "../base/results.ts";
-import { warnOfStars } from "../base/stars.ts";
+import { refuseStars } from "../base/stars.ts";
 import type { Session } from "../session/session.ts";
 import { type AdministratorKey, isIdentity, signWith } from "../signers/signer.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
@@ -108,9 +108,8 @@ export class Administration implements AsyncDisposable {
    */
   async grant(options: GrantOptions): Promise<void> {
     checkOptions("grant", options, GRANT);
-    const step = grantStep(options);
-    warnOfStars(options.read, options.write);
-    await this.order(step, options);
+    refuseStars([options.read, options.write]);
+    await this.order(grantStep(options), options);
   }
 
   /**
@@ -380,7 +379,7 @@ export function grantStep(options: GrantOptions): Step {
 /** @throws QuorateError INVALID_ARGUMENT */
 export function encryptionStep(required: boolean): Step {
   if (typeof required !== "boolean")
-    warnOnce("requireEncryption", `expects true or false, and takes ${kindOf(required)} as ${Boolean(required)}`);
+    throw invalidCall("requireEncryption", `expects true or false, not ${kindOf(required)}`);
   return encodeStep("encryption", required);
 }
 

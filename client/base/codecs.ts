@@ -2,9 +2,9 @@
 
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { checkOptions, warnOnce } from "./options.ts";
+import { findLoss } from "./json-loss.ts";
+import { checkOptions } from "./options.ts";
 import { sameValue } from "./same-value.ts";
-import { emitWarning } from "./warning.ts";
 
 /** Turns values into bytes and back. */
 export interface Codec<T> {
@@ -32,7 +32,7 @@ export interface StandardSchema<T> {
 
 type StandardResult<T> =
   | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly { readonly message: string }[] };
+  | { readonly issues: readonly { readonly message: string; readonly path?: unknown }[] };
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
@@ -83,9 +83,10 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * JSON. With a schema, values are checked when they are written and when they are read. The first write also warns if
- * the schema cannot read the value's JSON form. With `checkRoundTrip`, every such write fails, and so does one that the
- * schema would transform a second time. Without a schema, nothing checks that values have type `T`.
+ * JSON. A write fails if JSON cannot hold its value, as with a `Map`, `NaN` or a promise. With a schema, values are
+ * checked when they are written and when they are read. A write then also fails if the schema cannot read it back, or
+ * would transform it a second time, unless `checkRoundTrip` is false. Without a schema, nothing checks that values have
+ * type `T`.
  *
  * @example
  * ```ts
@@ -110,7 +111,8 @@ export function json<T>(
       throw new QuorateError("INVALID_ARGUMENT", "the schema is asynchronous; use a synchronous one");
     }
     if (result.issues) {
-      throw new QuorateError(code, `the value does not match the schema: ${result.issues[0]?.message ?? "invalid"}`);
+      const { message = "invalid", path } = result.issues[0] ?? {};
+      throw new QuorateError(code, `${placeOf(path)} does not match the schema: ${message}`);
     }
     return result.value;
   };
@@ -118,21 +120,11 @@ export function json<T>(
     name: "json",
     encode(value) {
       const text = jsonOf(checked(value, "INVALID_ARGUMENT"));
-      if (schema && options?.checkRoundTrip) {
+      if (schema && options?.checkRoundTrip !== false) {
         const read = jsonOf(readBack(() => checked(JSON.parse(text), "DECODE_FAILED")));
         // The second transform may also undo the first.
-        if (!sameJson(read, text) && !sameJson(read, jsonOf(value))) throw changesAgain("schema");
-      } else if (schema && !triedSchemas.has(schema)) {
-        triedSchemas.add(schema);
-        try {
-          checked(JSON.parse(text), "DECODE_FAILED");
-        } catch (error) {
-          emitWarning(`json(schema) writes a value that its schema cannot read back: ${reasonOf(error)}`);
-        }
+        if (!sameJson(read, text) && !sameJson(read, JSON.stringify(value) ?? "null")) throw changesAgain("schema");
       }
-      // A promise becomes {}, so other values need no search.
-      if (typeof value === "object" && value !== null && text.includes("{}"))
-        Object.values(value).forEach(warnOfPromise);
       return utf8Bytes(text);
     },
     decode(raw) {
@@ -158,8 +150,19 @@ function jsonOf(value: unknown): string {
   } catch (cause) {
     throw new QuorateError("INVALID_ARGUMENT", `the value cannot be serialized as JSON: ${reasonOf(cause)}`, {}, cause);
   }
-  if (text === undefined) throw new QuorateError("INVALID_ARGUMENT", "the value cannot be serialized as JSON");
-  return text;
+  const loss = findLoss(value);
+  if (text !== undefined && loss === null) return text;
+  const todo = loss?.what.endsWith("Promise") ? "await it first" : "convert it first, or use another codec";
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `${placeOf(loss?.path)} is ${loss?.what}, which JSON cannot hold; ${todo}`,
+  );
+}
+
+/** A step of a schema's path may be an object with a `key`. */
+function placeOf(path: unknown): string {
+  if (!Array.isArray(path) || path.length === 0) return "the value";
+  return `the field ${JSON.stringify(path.map((step) => String(step?.key ?? step)).join("."))} of the value`;
 }
 
 function sameJson(a: string, b: string): boolean {
@@ -167,13 +170,12 @@ function sameJson(a: string, b: string): boolean {
 }
 
 const builtIn = new WeakSet<object>([utf8, bytes]);
-/** By schema, because a program may call `json(schema)` for each write. */
-const triedSchemas = new WeakSet<object>();
 
 /** Encodes a value that will be stored. @throws QuorateError INVALID_ARGUMENT */
 export function storedBytes<T>(codec: Codec<T>, value: T): Uint8Array {
+  if (typeof value === "object" && value !== null && "then" in value && typeof value.then === "function")
+    throw new QuorateError("INVALID_ARGUMENT", "the value is a promise; await it first");
   const stored = codec.encode(value);
-  warnOfPromise(value);
   if (builtIn.has(codec)) return stored;
   // JavaScript programs also return other arrays of bytes.
   if (typeof stored !== "object" || typeof stored?.length !== "number")
@@ -182,11 +184,6 @@ export function storedBytes<T>(codec: Codec<T>, value: T): Uint8Array {
   const kept = new Uint8Array(stored);
   if (codec.checkRoundTrip) checkRoundTrip(codec, value, kept);
   return kept;
-}
-
-function warnOfPromise(value: unknown): void {
-  if (typeof value === "object" && value !== null && "then" in value && typeof value.then === "function")
-    warnOnce("encode", "got a promise, whose result is not stored (JSON writes {} instead); await the value first");
 }
 
 /** The codec may normalize the value once, and its bytes may differ each time, as with encryption. */
@@ -219,7 +216,7 @@ function readBack<T>(decode: () => T): T {
 }
 
 function changesAgain(who: "schema" | "codec"): QuorateError {
-  const message = `the ${who} would change the value again on each round trip; use a codec whose encode() reverses its decode()`;
+  const message = `the ${who} would change the value again on each round trip; use a codec whose encode() reverses its decode(), or set checkRoundTrip to false`;
   return new QuorateError("INVALID_ARGUMENT", message);
 }
 

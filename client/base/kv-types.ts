@@ -47,7 +47,7 @@ export interface ExpiryOptions {
   readonly keepTtl?: boolean | undefined;
 }
 
-/** Options of `Kv.update`. */
+/** Options of `Kv.update`. Without `ttl` and `lease`, `keepTtl` is true by default. */
 export interface UpdateOptions extends CallOptions, ExpiryOptions {}
 
 /** Options of `Kv.put`. */

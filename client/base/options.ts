@@ -1,21 +1,43 @@
 /**
- * Warns of arguments that a call ignores: `ifrevision` would silently make a write unconditional. It warns once instead
- * of throwing, so that programs that pass extra options keep working.
+ * Refuses arguments that a call would ignore: `ifrevision` would make a write unconditional. Every call accepts
+ * `signal` and `timeoutMs`, so that a program can spread one object into all of them.
  */
 
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { closest } from "../../protocol/base/resemblance.ts";
 import type { CallOptions } from "./kv-types.ts";
-import { emitWarning } from "./warning.ts";
 
 /** The names of all options of `O`; the compiler checks that none is missing. */
 export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
 
 export const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
 
-/** Every put and get runs this, so it allocates nothing for a plain object with known options. */
+export const USE_COMPARE = "in a transaction, pass conditions to if(), such as compare(key).missing()";
+
+export function invalidCall(call: string, text: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", `${call}() ${text}`);
+}
+
+/**
+ * Every put and get runs this, so it allocates nothing for a plain object with known options.
+ * @throws QuorateError INVALID_ARGUMENT
+ */
 export function checkOptions<O extends object>(call: string, options: O, known: Known<O>): void {
-  if (options?.constructor === Object || isRecord(options)) {
-    for (const name in options) if (!Object.hasOwn(known, name)) warnOfOption(call, name, known);
-  } else if (!isSwitchedOff(options)) warnOnce(call, `expects an object, not ${kindOf(options)}`);
+  if (options?.constructor !== Object && !isRecord(options)) {
+    if (isSwitchedOff(options)) return;
+    throw invalidCall(call, `expects an object, not ${kindOf(options)}`);
+  }
+  for (const name in options) {
+    if (Object.hasOwn(known, name) || Object.hasOwn(CALL, name) || options[name] === undefined) continue;
+    throw invalidCall(call, `has no option ${JSON.stringify(name)}; ${adviceFor(call, name, Object.keys(known))}`);
+  }
+}
+
+function adviceFor(call: string, name: string, names: readonly string[]): string {
+  if (call.startsWith("op.") && name.startsWith("if")) return USE_COMPARE;
+  if (name === "if") return "pass conditions to kv.txn().if() or kv.transact()";
+  const meant = closest(name, names, 1);
+  return meant ? `did you mean ${meant}?` : `it has ${names.join(", ")}`;
 }
 
 /** The results of `condition && { ... }` that mean no options. Not 0n, which as a revision means "only if absent". */
@@ -23,9 +45,15 @@ function isSwitchedOff(options: unknown): boolean {
   return options === false || options === 0 || options === "";
 }
 
-/** For an argument after the last parameter. Numbers pass, because `keys.map(op.delete)` adds an index. */
+/**
+ * For an argument after the last parameter. Numbers pass, because `keys.map(op.delete)` adds an index.
+ * @throws QuorateError INVALID_ARGUMENT
+ */
 export function checkSurplus(call: string, argument: unknown, advice: string): void {
-  if (argument !== undefined && typeof argument !== "number") warnOnce(call, `ignores its extra argument; ${advice}`);
+  if (argument === undefined || typeof argument === "number") return;
+  const isSet = ([name, value]: [string, unknown]): boolean => value !== undefined && !Object.hasOwn(CALL, name);
+  if (argument?.constructor === Object && !Object.entries(argument).some(isSet)) return;
+  throw invalidCall(call, `takes no further argument; ${advice}`);
 }
 
 /** False for arrays, bytes, promises and other built-in objects. */
@@ -37,43 +65,4 @@ export function isRecord(value: unknown): boolean {
 export function kindOf(value: unknown): string {
   if (value === undefined || value === null) return `${value}`;
   return `a value of type ${typeof value === "object" ? Object.prototype.toString.call(value).slice(8, -1) : typeof value}`;
-}
-
-/** For each call, so that one call with arbitrary fields cannot silence the others. */
-const WARNED_MAX = 100;
-const warned = new Map<string, Set<string>>();
-
-function isNew(call: string, topic: string): boolean {
-  const topics = warned.get(call) ?? new Set();
-  if (topics.has(topic) || topics.size >= WARNED_MAX) return false;
-  warned.set(call, topics.add(topic));
-  return true;
-}
-
-export function warnOnce(call: string, text: string): void {
-  if (isNew(call, text)) emitWarning(`${call}() ${text}`);
-}
-
-export const USE_COMPARE = "in a transaction, pass conditions to if(), such as compare(key).missing()";
-
-function warnOfOption(call: string, name: string, known: object): void {
-  if (!isNew(call, name)) return;
-  const names = Object.keys(known);
-  const meant = names.find((other) => resembles(other, name));
-  let advice = meant ? `did you mean ${meant}?` : `it has ${names.join(", ")}`;
-  if (call.startsWith("op.") && name.startsWith("if")) advice = USE_COMPARE;
-  emitWarning(`${call}() has no option ${JSON.stringify(name)}, and ignores it; ${advice}`);
-}
-
-const letters = (name: string): string => name.toLowerCase().replace(/[^a-z]/g, "");
-
-/** Whether the names differ only in case and punctuation, or in one letter. */
-function resembles(known: string, name: string): boolean {
-  const [a, b] = [letters(known), letters(name)];
-  if (a === b) return true;
-  const [long, short] = a.length >= b.length ? [a, b] : [b, a];
-  let at = 0;
-  while (at < short.length && long[at] === short[at]) at++;
-  const rest = long.slice(at + 1);
-  return rest === short.slice(long.length === short.length ? at + 1 : at);
 }

@@ -1,13 +1,17 @@
-/** Warns of a rule's or grant's prefix that looks like a glob. It is not refused, because keys may contain a star. */
+/** Refuses a rule's or grant's prefix that looks like a glob: a rule on `names/*` would protect nothing. */
 
-import { latin1, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Key } from "./kv-types.ts";
-import { starWarning } from "./text.ts";
-import { emitWarning } from "./warning.ts";
 
-/** A prefix that is given as bytes is taken to be meant literally. */
-export function warnOfStars(...lists: readonly (readonly Key[] | undefined)[]): void {
-  const texts = lists.flat().filter((prefix) => typeof prefix === "string");
-  const warning = starWarning(texts.map((text) => latin1(utf8(text))));
-  if (warning !== null) emitWarning(warning);
+/**
+ * A prefix that is given as bytes is meant literally. `literal` says how to give one.
+ * @throws QuorateError INVALID_ARGUMENT
+ */
+export function refuseStars(lists: readonly (readonly Key[] | undefined)[], literal = "pass it as bytes"): void {
+  for (const prefix of lists.flat()) {
+    if (typeof prefix !== "string" || !/\*(\/|$)/.test(prefix)) continue;
+    const meant = JSON.stringify(prefix.slice(0, prefix.indexOf("*")));
+    const todo = `a prefix covers every key that begins with it, so you probably mean ${meant}; for a literal *, ${literal}`;
+    throw new QuorateError("INVALID_ARGUMENT", `the * in the prefix ${JSON.stringify(prefix)} is no wildcard; ${todo}`);
+  }
 }

@@ -145,7 +145,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
    * connection.
    * @throws QuorateError TIMEOUT, ABORTED, and the cache's `error`
    */
-  waitFor(revision: bigint, options: CallOptions = {}): Promise<void> {
+  async waitFor(revision: bigint, options: CallOptions = {}): Promise<void> {
     checkOptions("waitFor", options, CALL);
     return this.#reach(revision, options, ASK_AFTER_MS);
   }

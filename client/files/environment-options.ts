@@ -5,15 +5,14 @@ import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { keysFrom } from "../../protocol/config/node-keys.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import { emitWarning } from "../base/warning.ts";
 import { refuseReplicaKeys } from "./identity-file.ts";
 import { readContentVariable } from "./variable-files.ts";
 
 /** The options of `connect()` that `optionsFromEnvironment()` returns. */
 export interface EnvironmentOptions {
-  /** The path in KV_CLUSTER, else the content in KV_CLUSTER_DATA, else `.kv/cluster.json`. */
+  /** The path in KV_CLUSTER or the content in KV_CLUSTER_DATA, else `.kv/cluster.json`. */
   readonly cluster: string | ClusterFile;
-  /** The path in KV_IDENTITY, else the keys in KV_IDENTITY_DATA. */
+  /** The path in KV_IDENTITY, or the keys in KV_IDENTITY_DATA. */
   readonly identity?: string | Identity;
   /** From KV_SECURE, which is 1 or 0. */
   readonly secure?: boolean;
@@ -32,8 +31,8 @@ export interface EnvironmentOptions {
 export function optionsFromEnvironment(
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): EnvironmentOptions {
-  const cluster = readContentVariable(env, "KV_CLUSTER", emitWarning);
-  const key = readContentVariable(env, "KV_IDENTITY", emitWarning);
+  const cluster = readContentVariable(env, "KV_CLUSTER");
+  const key = readContentVariable(env, "KV_IDENTITY");
   const identity = key
     ? refuseReplicaKeys(keysFrom(key, "KV_IDENTITY_DATA"), "KV_IDENTITY_DATA")
     : readVariable(env, "KV_IDENTITY");

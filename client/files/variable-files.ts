@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { readVariable } from "../../platform/environment.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { decodeFileContent } from "../../protocol/config/file-text.ts";
 import type { Environment } from "../../protocol/config/setting-variables.ts";
 
@@ -20,11 +21,13 @@ export function fileExists(path: string): boolean {
   return variableFiles.has(path) || pipedKeys.reads?.has(path) || existsSync(path);
 }
 
-/** The content in the variable `NAME_DATA`. Null if there is none, or if `NAME` has a path. */
-export function readContentVariable(env: Environment, name: string, warn: (text: string) => void): Uint8Array | null {
+/**
+ * The content in the variable `NAME_DATA`, or null.
+ * @throws QuorateError CONFIG_INVALID if `NAME` is set too
+ */
+export function readContentVariable(env: Environment, name: string): Uint8Array | null {
   const text = readVariable(env, `${name}_DATA`);
   if (!text) return null;
   if (!readVariable(env, name)) return decodeFileContent(text);
-  warn(`${name}_DATA is ignored, because ${name} is set`);
-  return null;
+  throw new QuorateError("CONFIG_INVALID", `${name} and ${name}_DATA are both set; unset one of them`);
 }

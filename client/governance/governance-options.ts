@@ -1,5 +1,6 @@
-/** The options of `Governance`'s methods and the fields of its changes, so that any other gets a warning. */
-import { CALL, checkOptions, type Known, warnOnce } from "../base/options.ts";
+/** The options of `Governance`'s methods and the fields of its changes, so that any other is refused. */
+import { CALL, checkOptions, invalidCall, type Known } from "../base/options.ts";
+import { refuseStars } from "../base/stars.ts";
 import type {
   ApproveOptions,
   FinishOptions,
@@ -43,9 +44,16 @@ const CHANGES: { readonly [C in ProposedChange as C["type"]]: Known<Omit<C, "typ
   removeParty: { name: true, threshold: true, successor: true },
 };
 
+/** The field of each change whose value null deletes the setting. */
+const DELETED_BY: Readonly<Record<string, string>> = { rule: "kind", quota: "bytes", successor: "successor" };
+
+/** @throws QuorateError INVALID_ARGUMENT */
 export function checkChange(change: ProposedChange): void {
   if (!Object.hasOwn(CHANGES, change.type)) return;
   checkOptions<object>("propose", change, { type: true, ...CHANGES[change.type] });
-  if (change.type === "quota" && change.bytes === undefined)
-    warnOnce("propose", "deletes the quota, because bytes is undefined; if you mean that, pass null");
+  const field = DELETED_BY[change.type];
+  if (field && Reflect.get(change, field) === undefined)
+    throw invalidCall("propose", `got no ${field}; to delete the ${change.type}, pass ${field}: null`);
+  if (change.type === "grant") refuseStars([change.read, change.write]);
+  if (change.type === "rule" && change.kind) refuseStars([[change.prefix]]);
 }

@@ -24,7 +24,6 @@ import { withAnySignal } from "../base/cancelling.ts";
 import type { ClientList } from "../base/client-rights.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { CALL, checkOptions } from "../base/options.ts";
-import { warnOfStars } from "../base/stars.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import type { AdministratorKey } from "../signers/signer.ts";
@@ -154,7 +153,7 @@ export class Governance implements AsyncDisposable {
    * const { id } = await governance.propose({ type: "grant", keys, write: ["shared/"] }, { note: "for the billing service" });
    * ```
    */
-  propose(change: ProposedChange, options: ProposeOptions = {}): Promise<ProposalInfo> {
+  async propose(change: ProposedChange, options: ProposeOptions = {}): Promise<ProposalInfo> {
     checkOptions("propose", options, PROPOSE);
     return this.#call(options, async (wait) => {
       const { survey, proposal } = await this.#draft(change, options, wait);
@@ -181,7 +180,7 @@ export class Governance implements AsyncDisposable {
    * Lists all proposals that the replicas keep, oldest first. Unlike `get`, it does not check them against each other
    * or the present keys.
    */
-  list(options: CallOptions = {}): Promise<ProposalInfo[]> {
+  async list(options: CallOptions = {}): Promise<ProposalInfo[]> {
     checkOptions("list", options, CALL);
     return this.#call(options, async (wait) => {
       const survey = await Survey.take(this.#parts, wait);
@@ -190,7 +189,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /** Returns one proposal, with every signed field in `review`. */
-  get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
+  async get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
     checkOptions("get", options, CALL);
     return this.inspect(id, options).then(({ info }) => info);
   }
@@ -211,7 +210,7 @@ export class Governance implements AsyncDisposable {
    * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if the review refuses it, or it is void or expired; the errors of
    *   `finish`
    */
-  approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
+  async approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
     checkOptions("approve", options, APPROVE);
     return this.#with(id, options, async (survey, tally, wait) => {
       for (const key of this.#voters) requireSeat(this.view, key);
@@ -228,7 +227,7 @@ export class Governance implements AsyncDisposable {
    * Records your objection to a proposal. The others can still approve it, and so can you.
    * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if you have approved it, or it is done, void or expired
    */
-  reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
+  async reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
     checkOptions("reject", options, CALL);
     return this.#with(id, options, async (survey, tally, wait) => {
       for (const key of this.#voters) requireSeat(this.view, key);
@@ -251,7 +250,7 @@ export class Governance implements AsyncDisposable {
    *   replica is not ready),
    * LEVEL_UNKNOWN (too few replicas run the new release), UNKNOWN_OUTCOME
    */
-  finish(id: string, options: FinishOptions = {}): Promise<ProposalInfo> {
+  async finish(id: string, options: FinishOptions = {}): Promise<ProposalInfo> {
     checkOptions("finish", options, FINISH);
     return this.#with(id, options, (survey, tally, wait) => this.#finish(survey, tally, { ...options, ...wait }));
   }
@@ -260,7 +259,7 @@ export class Governance implements AsyncDisposable {
    * Returns the text of a file with the proposal, its ballots and the chain of views, which `kv sign` signs without a
    * connection.
    */
-  export(id: string, options: CallOptions = {}): Promise<string> {
+  async export(id: string, options: CallOptions = {}): Promise<string> {
     checkOptions("export", options, CALL);
     return this.#with(id, options, async ({ names }, tally) =>
       proposalFileText(proposalFileOf(this.#parts.crypto, tally, { chain: this.#session.chain, names })),
@@ -271,7 +270,7 @@ export class Governance implements AsyncDisposable {
    * Posts the ballots from an exported file, and finishes the proposal if it then has enough approvals.
    * @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH, REFUSED if the proposal has expired; the errors of `finish`
    */
-  import(file: string | Uint8Array, options: ImportOptions = {}): Promise<ProposalInfo> {
+  async import(file: string | Uint8Array, options: ImportOptions = {}): Promise<ProposalInfo> {
     checkOptions("import", options, IMPORT);
     return this.#call(options, async (wait) => {
       const { name = "the file" } = options;
@@ -288,7 +287,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /** Returns the audit log: what administrators changed, when, and who signed. */
-  log(options: LogOptions = {}): Promise<ChangeLog> {
+  async log(options: LogOptions = {}): Promise<ChangeLog> {
     checkOptions("log", options, LOG);
     return this.#call(options, async (wait) => {
       const [page, names] = await Promise.all([this.#reads.log({ ...options, ...wait }), this.#reads.names(wait)]);
@@ -306,7 +305,7 @@ export class Governance implements AsyncDisposable {
    * The names of members, administrators and clients, by signing key or client id in hexadecimal digits. Any client may
    * read them.
    */
-  names(options: CallOptions = {}): Promise<ReadonlyMap<string, string>> {
+  async names(options: CallOptions = {}): Promise<ReadonlyMap<string, string>> {
     checkOptions("names", options, CALL);
     return this.#call(options, async (wait) => {
       const names = new Map(await this.#reads.names(wait));
@@ -315,7 +314,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /** Lists the founding clients and all clients with a grant, sorted by id. */
-  clients(options: CallOptions = {}): Promise<ClientList> {
+  async clients(options: CallOptions = {}): Promise<ClientList> {
     checkOptions("clients", options, CALL);
     return this.#call(options, (wait) => this.#reads.clients(wait));
   }
@@ -388,8 +387,6 @@ export class Governance implements AsyncDisposable {
     const clients = OF_PARTIES.includes(change.type) ? await this.#reads.clients(wait) : NO_CLIENTS;
     const context = { view: this.view, level: survey.level, names: survey.names, clients };
     const steps = stepsOf(crypto, change, context);
-    if (change.type === "grant") warnOfStars(change.read, change.write);
-    if (change.type === "rule" && change.kind) warnOfStars([change.prefix]);
     const required = steps[0]?.type === "apply" && !("compare" in change && change.compare === false);
     await survey.look(steps, wait, { required });
     return required ? stepsOf(crypto, change, { ...context, present: survey.present }) : steps;

@@ -1,4 +1,4 @@
-/** The options of each method of `Kv` and each operation of a transaction, so that any other gets a warning. */
+/** The options of each method of `Kv` and each operation of a transaction, so that any other is refused. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type {
@@ -21,7 +21,6 @@ import type {
 } from "../base/kv-types.ts";
 import { CALL, checkOptions, type Known, kindOf } from "../base/options.ts";
 import type { CacheOptions } from "../cache/cache-types.ts";
-import { boundsFault } from "../commands/deletion-bounds.ts";
 import type { Operation, PageOperationOptions } from "../commands/txn-types.ts";
 import type { WatchOptions } from "../commands/watch-types.ts";
 import type { LockOptions } from "../locking/lock.ts";
@@ -56,7 +55,7 @@ const HISTORY: Known<HistoryOptions> = {
   stamps: true,
   onInvalid: true,
 };
-const LOCK: Known<LockOptions> = { signal: true, lease: true, onQuorum: true };
+const LOCK: Known<LockOptions> = { ...CALL, lease: true, onQuorum: true };
 
 const WATCH: Known<WatchOptions> = {
   key: true,
@@ -157,7 +156,7 @@ const FIELDS = {
   txn: { type: true, conditions: true, success: true, failure: true },
 } as const;
 
-/** @throws QuorateError INVALID_ARGUMENT if this is no operation at all */
+/** @throws QuorateError INVALID_ARGUMENT if this is no operation, or has a field that would be ignored */
 export function checkOperation(operation: Operation<unknown>): void {
   if (!Object.hasOwn(FIELDS, operation?.type)) {
     const advice = Array.isArray(operation)
@@ -167,7 +166,5 @@ export function checkOperation(operation: Operation<unknown>): void {
   }
   // The private members of a `Txn` are plain fields in the programs' bundles.
   if ("commit" in operation) return;
-  // Invalid bounds are refused instead.
-  if (!(operation.type === "deleteRange" && boundsFault(operation)))
-    checkOptions<object>(`op.${operation.type}`, operation, FIELDS[operation.type]);
+  checkOptions<object>(`op.${operation.type}`, operation, FIELDS[operation.type]);
 }

@@ -140,7 +140,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { revision } = await kv.put("color", "red", { ifAbsent: true });
    * ```
    */
-  put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
+  async put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
     checkCall("put", options);
     const { commands, scope, expiring } = this.#parts;
     const put = () => scope.put(key, value, options);
@@ -189,7 +189,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { deleted } = await kv.delete("color");
    * ```
    */
-  delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
+  async delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
     checkCall("delete", options);
     const { commands, scope } = this.#parts;
     const command = () => ({ type: "delete", key: scope.key(key), ifRevision: conditionOf(options) }) as const;
@@ -207,7 +207,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { deleted } = await kv.deletePrefix("sessions/");
    * ```
    */
-  deletePrefix(prefix: Key, options: WriteOptions = {}): Promise<DeletedRange> {
+  async deletePrefix(prefix: Key, options: WriteOptions = {}): Promise<DeletedRange> {
     checkCall("deletePrefix", options);
     return deletePrefix(this.#parts.commands, this.#parts.scope, prefix, options);
   }
@@ -221,7 +221,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { swapped, revision } = await kv.cas("counter", { expect: "absent", value: "1" });
    * ```
    */
-  cas(key: Key, options: CasOptions<T>): Promise<Swap> {
+  async cas(key: Key, options: CasOptions<T>): Promise<Swap> {
     // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
     checkSurplus("cas", arguments[2], "put all options into the object with expect and value");
     checkCall("cas", options);
@@ -231,15 +231,19 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Atomic read-modify-write: calls `change` with the current value (null if the key is absent) and writes the result.
    * If another client wrote the key in between, it retries until it succeeds or `timeoutMs` expires, so `change` may
-   * run several times. If `change` throws, nothing is written. Without `ttl`, `lease` or `keepTtl`, the key becomes
-   * permanent.
+   * run several times. If `change` throws, nothing is written. The key keeps its TTL or lease, unless you pass `ttl`,
+   * `lease` or `keepTtl: false`.
    * @throws the errors of `get` and `cas`. After an `UnknownOutcomeError` the change may have been written.
    * @example
    * ```ts
    * const { value } = await kv.update("counter", (text) => String(Number(text ?? 0) + 1));
    * ```
    */
-  update(key: Key, change: (value: T | null) => T | Promise<T>, options: UpdateOptions = {}): Promise<Updated<T>> {
+  async update(
+    key: Key,
+    change: (value: T | null) => T | Promise<T>,
+    options: UpdateOptions = {},
+  ): Promise<Updated<T>> {
     checkCall("update", options);
     return update({ kv: this, commands: this.#parts.commands }, key, change, options);
   }
@@ -269,7 +273,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * });
    * ```
    */
-  transact<R>(run: (tx: Transaction) => R | Promise<R>, options: TransactOptions<T> = {}): Promise<R> {
+  async transact<R>(run: (tx: Transaction) => R | Promise<R>, options: TransactOptions<T> = {}): Promise<R> {
     checkCall("transact", options);
     const findScope: FindScope = (kv) => (kv instanceof Kv && kv.service === this.service ? kv.#parts.scope : null);
     return transact(this.#parts, findScope, run, options);
@@ -290,7 +294,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   page(options: Shared<PageOptions> & { keysOnly: true }): Promise<Page<KeyEntry>>;
   page(options?: Shared<PageOptions> & { keysOnly?: false | undefined }): Promise<Page<Entry<T>>>;
   page(options?: Shared<PageOptions>): Promise<Page<KeyEntry | Entry<T>>>;
-  page(options: PageOptions = {}): Promise<Page<KeyEntry | Entry<T>>> {
+  async page(options: PageOptions = {}): Promise<Page<KeyEntry | Entry<T>>> {
     checkCall("page", options);
     return readPage(this.#parts.commands, this.#parts.scope, options);
   }
@@ -321,7 +325,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const users = await kv.count({ prefix: "u/" });
    * ```
    */
-  count(options: CountOptions = {}): Promise<number> {
+  async count(options: CountOptions = {}): Promise<number> {
     checkCall("count", options);
     return countKeys(this.#parts.commands, this.#parts.scope, options);
   }
@@ -380,7 +384,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * await kv.put("workers/7", "ready", { lease });
    * ```
    */
-  lease(seconds: number, options: WriteOptions = {}): Promise<Lease> {
+  async lease(seconds: number, options: WriteOptions = {}): Promise<Lease> {
     checkCall("lease", options);
     return this.#parts.leases.grant(seconds, options);
   }
@@ -408,7 +412,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const seconds = await kv.renewLease("00000000075bcd15");
    * ```
    */
-  renewLease(lease: LeaseId | Lease, options: CallOptions = {}): Promise<number> {
+  async renewLease(lease: LeaseId | Lease, options: CallOptions = {}): Promise<number> {
     checkCall("renewLease", options);
     return this.#parts.leases.renew(lease, options);
   }
@@ -421,7 +425,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { deleted } = await kv.revokeLease("00000000075bcd15");
    * ```
    */
-  revokeLease(lease: LeaseId | Lease, options: Shared<RevokeOptions> = {}): Promise<DeletedRange> {
+  async revokeLease(lease: LeaseId | Lease, options: Shared<RevokeOptions> = {}): Promise<DeletedRange> {
     checkCall("revokeLease", options);
     return this.#parts.leases.revoke(lease, options);
   }
@@ -431,8 +435,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * has a key under `name/`, so do not delete keys there. To take the lock away from a client, revoke its lease. The
    * call keeps waiting during an outage, and calls `onQuorum`. With the `lease` option, it stops waiting if that lease
    * is lost.
-   * @throws QuorateError ABORTED, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED, REFUSED,
-   *   CLUSTER_MISMATCH, KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
+   * @throws QuorateError ABORTED, TIMEOUT, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED,
+   *   REFUSED, CLUSTER_MISMATCH, KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
    * @example
    * ```ts
    * await using lock = await kv.lock("reports", { signal: AbortSignal.timeout(5_000) });
@@ -502,7 +506,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * await kv.compact(revision);
    * ```
    */
-  compact(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
+  async compact(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
     checkCall("compact", options);
     return this.#parts.commands.write(options, () => ({ type: "compact", revision: numberOf(revision) }), oldestOf);
   }
@@ -518,7 +522,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * await kv.raiseRevision(1_000_000n);
    * ```
    */
-  raiseRevision(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
+  async raiseRevision(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
     checkCall("raiseRevision", options);
     return this.#parts.commands.write(
       options,
@@ -535,7 +539,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { oldest, revision } = await kv.historyState();
    * ```
    */
-  historyState(options: ReadOptions = {}): Promise<HistoryState> {
+  async historyState(options: ReadOptions = {}): Promise<HistoryState> {
     checkCall("historyState", options);
     return this.#parts.commands.read(options, () => ({ type: "history" }) as const, historyStateOf);
   }
@@ -549,7 +553,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { revision, timeMs } = await kv.now();
    * ```
    */
-  now(options: CallOptions = {}): Promise<Now> {
+  async now(options: CallOptions = {}): Promise<Now> {
     checkCall("now", options);
     return this.#parts.commands.repeat(options, () => ({ type: "now" }) as const, nowOf);
   }
@@ -624,7 +628,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * LEVEL_TOO_LOW.
    * @throws the errors of `page`
    */
-  level(options: ReadOptions = {}): Promise<number> {
+  async level(options: ReadOptions = {}): Promise<number> {
     checkCall("level", options);
     return levelOf(this.#parts.commands, options);
   }

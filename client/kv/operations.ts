@@ -1,9 +1,9 @@
-/** Creates the conditions and operations of transactions. Their arguments are checked when the transaction is sent. */
+/** Creates the conditions and operations of transactions. Keys and values are checked when the transaction is sent. */
 
 import type { Bounds, ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
 import { checkSurplus, USE_COMPARE } from "../base/options.ts";
-import { deleteRangeOperation } from "../commands/deletion-bounds.ts";
+import { deletionBounds } from "../commands/deletion-bounds.ts";
 import type {
   Condition,
   CountOperation,
@@ -85,9 +85,9 @@ export interface Operations {
   /** Counts the keys of a range. The result is `Counted`. */
   count(options: Bounds & { readonly revision?: bigint | undefined }): CountOperation;
   /**
-   * Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`. If all bounds
-   * are undefined, it deletes every key and warns; `{ prefix: "" }` does so without a warning. Any argument other than
-   * bounds fails the transaction with INVALID_ARGUMENT.
+   * Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`.
+   * `{ prefix: "" }` deletes every key. For an open end, leave `from` or `to` out.
+   * @throws QuorateError INVALID_ARGUMENT without bounds, or if one is `undefined`
    */
   deleteRange(bounds: Bounds): DeleteRangeOperation;
 }
@@ -124,6 +124,6 @@ export const op: Operations = {
   },
   deleteRange: (bounds, surplus?: unknown) => {
     checkSurplus("op.deleteRange", surplus, "it takes one object with prefix, or from and to");
-    return deleteRangeOperation(bounds);
+    return { ...bounds, ...deletionBounds(bounds), type: "deleteRange" };
   },
 };

@@ -12,7 +12,7 @@ import { clientIdIn } from "../base/client-rights.ts";
 import { grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, Deleted, Key, ReadOptions, WriteOptions, Written } from "../base/kv-types.ts";
 import { deletedOf, refusal, writtenOf } from "../base/results.ts";
-import { warnOfStars } from "../base/stars.ts";
+import { refuseStars } from "../base/stars.ts";
 import { isBelowLevel } from "../commands/stamps.ts";
 import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
@@ -36,7 +36,7 @@ export abstract class PartyCalls {
    * console.log(name, usage.usedBytes, usage.quotaBytes);
    * ```
    */
-  whoami(options: CallOptions = {}): Promise<Whoami> {
+  async whoami(options: CallOptions = {}): Promise<Whoami> {
     checkCall("whoami", options);
     const { commands } = this.#parts;
     const decode = (result: StoreResult): Whoami => whoamiOf(commands.service.clientId, result);
@@ -55,7 +55,7 @@ export abstract class PartyCalls {
    * for (const { party, usedBytes } of (await kv.rules()).usage) console.log(party, usedBytes);
    * ```
    */
-  rules(options: ReadOptions = {}): Promise<RuleList> {
+  async rules(options: ReadOptions = {}): Promise<RuleList> {
     checkCall("rules", options);
     const read = this.#parts.commands.read(options, () => ({ type: "rules" }) as const, ruleListOf);
     return Promise.all([read, this.#readHeirs(options)]).then(([list, heirs]) => ({
@@ -95,7 +95,7 @@ export abstract class PartyCalls {
    * const { deleted } = await kv.cancelOffer("names/elm");
    * ```
    */
-  cancelOffer(key: Key, options: WriteOptions = {}): Promise<Deleted> {
+  async cancelOffer(key: Key, options: WriteOptions = {}): Promise<Deleted> {
     checkCall("cancelOffer", options);
     const command = () => ({ type: "delete", key: this.#offerKey(key), ifRevision: null }) as const;
     return this.#parts.commands.write(options, command, deletedOf);
@@ -119,9 +119,9 @@ export abstract class PartyCalls {
     const { crypto } = polling.polls.surroundings;
     const { name } = options;
     if (!isName(name)) throw invalid(NAME_RULE);
+    refuseStars([options.read, options.write]);
     const identity = await this.#identityOf(options.identity);
     const grant = grantBody({ ...options, keys: publicKeysBytes(identity) });
-    warnOfStars(options.read, options.write);
     if (grant.length > ADDED_GRANT_BYTES_MAX)
       throw invalid(`the rights of an added client are limited to ${ADDED_GRANT_BYTES_MAX} bytes; use fewer prefixes`);
     const signed = consentBytes({ cluster: view.cluster, parent: latin1(fromHex(clientId)) });
@@ -141,7 +141,7 @@ export abstract class PartyCalls {
    * for (const { id, name } of clients) if (name === "alice/shop") await kv.revokeClient(id);
    * ```
    */
-  revokeClient(id: string, options: WriteOptions = {}): Promise<void> {
+  async revokeClient(id: string, options: WriteOptions = {}): Promise<void> {
     checkCall("revokeClient", options);
     const command = () => ({ type: "revokeClient", client: clientIdIn(id) }) as const;
     return this.#parts.commands.write(options, command, requireChanged);

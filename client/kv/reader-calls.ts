@@ -30,7 +30,7 @@ export abstract class ReaderCalls<T> extends PartyCalls {
    * console.log(settings.get("settings/color")?.value);
    * ```
    */
-  cache(options: Shared<CacheOptions> = {}): Promise<Cache<T>> {
+  async cache(options: Shared<CacheOptions> = {}): Promise<Cache<T>> {
     checkCall("cache", options);
     return Cache.open(this.#parts.commands, this.#parts.scope, options);
   }

@@ -27,8 +27,8 @@ export interface Transaction {
   /**
    * Returns the key's value, or null if it is absent. All reads see one revision, and the transaction's earlier writes.
    * A failed request fails the transaction even if you catch its error; a value that the codec rejects does not.
-   * If the function returns before every read has ended, the transaction fails with INVALID_ARGUMENT. A read that
-   * has ended but was never awaited causes a warning.
+   * If the function returns before every read has ended, or writes although it never awaited a read, the transaction
+   * fails with INVALID_ARGUMENT.
    */
   get<T>(namespace: Namespace<T>, key: Key): Promise<T | null>;
   /**

@@ -18,9 +18,9 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import { keyOf, leaseIdOf, numberOf, readRevisionOf, valueBytes } from "../base/arguments.ts";
 import type { WriteOptions } from "../base/kv-types.ts";
-import { warnOnce } from "../base/options.ts";
+import { invalidCall } from "../base/options.ts";
 import { deletedOf, refusal, unexpected, writtenOf } from "../base/results.ts";
-import { deleteRangeCommand, selectsAll } from "../commands/deletion-bounds.ts";
+import { deleteRangeCommand } from "../commands/deletion-bounds.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { countCommand, countedOf, decodedPage, deletedRangeOf, pageCommand, wirePageOf } from "../commands/ranges.ts";
 import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
@@ -31,14 +31,14 @@ import type { KvParts } from "./kv-parts.ts";
 import { type BuilderMethod, Lineage } from "./txn-lineage.ts";
 
 /** Where each `Txn` comes from. A nested transaction may also be a plain object, which has no entry. */
-const origins = new WeakMap<object, { readonly prefix: Uint8Array; readonly lineage: Lineage }>();
+const origins = new WeakMap<object, { readonly scope: Scope<unknown>; readonly lineage: Lineage }>();
 
 /**
  * A transaction: conditions, operations to run if all are true, and operations to run otherwise. It is
  * immutable: each method returns a new one. In a loop, collect the operations and call `do(...operations)`.
+ * A commit fails with INVALID_ARGUMENT if the result of a method was discarded.
  *
- * It can itself be an operation of `do` and `else`, and then uses the namespace and codec of the outer transaction. If
- * a deletion of all its keys would thereby leave its own namespace, the commit fails with INVALID_ARGUMENT. To span
+ * It can itself be an operation of `do` and `else` of a transaction with the same namespace and codec. To span
  * namespaces, use `Kv.transact`.
  */
 export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly Operation<T>[] = []> {
@@ -54,7 +54,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     txn: { readonly conditions: readonly Condition<T>[]; readonly success: S; readonly failure: F },
     lineage: Lineage = new Lineage(),
   ) {
-    origins.set(this, { prefix: parts.scope.prefix, lineage });
+    origins.set(this, { scope: parts.scope, lineage });
     this.#parts = parts;
     this.conditions = txn.conditions;
     this.success = txn.success;
@@ -81,7 +81,6 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * ```
    */
   do<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, [...S, ...O], F> {
-    this.#checkNested("do", operations);
     return this.#with("do", { ...this.#content, success: [...this.success, ...operations] });
   }
 
@@ -93,7 +92,6 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * ```
    */
   else<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, S, [...F, ...O]> {
-    this.#checkNested("else", operations);
     return this.#with("else", { ...this.#content, failure: [...this.failure, ...operations] });
   }
 
@@ -120,17 +118,6 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     const decode = (result: StoreResult) => resultOf(scope, this, result) as TxnResult<T, S, F>;
     if (found.writes) return expiring.write(options, { ttls: [...found.ttls], command: draft }, decode);
     return commands.read({ ...options, consistency: "linearizable" }, () => draft(noLease), decode);
-  }
-
-  #checkNested(call: string, operations: readonly Operation<T>[]): void {
-    for (const each of operations) {
-      const origin = origins.get(each);
-      if (origin && !sameBytes(origin.prefix, this.#parts.scope.prefix))
-        warnOnce(
-          call,
-          "ignores the namespace of a nested transaction, and uses that of the outer one; kv.transact() spans namespaces",
-        );
-    }
   }
 
   get #content() {
@@ -185,13 +172,7 @@ interface Findings {
   writes: boolean;
 }
 
-/** `isWidened`: the operation is inside a transaction whose own namespace does not contain all keys of `scope`. */
-function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings, isWidened = false): Draft {
-  if (isWidened && operation.type === "deleteRange" && selectsAll(operation)) {
-    const what =
-      "a nested transaction uses the outer one's namespace, so op.deleteRange() would delete keys outside its own";
-    throw new QuorateError("INVALID_ARGUMENT", `${what}; delete the full prefix in the outer transaction`);
-  }
+function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings): Draft {
   if (operation.type === "put") {
     const { key, value, lease, ttl, keepTtl } = operation;
     const put = withOwnBytes(scope.put(key, value, { lease, ttl, keepTtl }));
@@ -205,9 +186,12 @@ function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings, i
     return () => command;
   }
   const origin = origins.get(operation);
+  if (origin && !(sameBytes(origin.scope.prefix, scope.prefix) && origin.scope.codec.name === scope.codec.name)) {
+    const todo = "create both from the same Kv, or use kv.transact(), which spans namespaces";
+    throw invalidCall("commit", `got a nested transaction with another namespace or codec; ${todo}`);
+  }
   origin?.lineage.use();
-  const widens = origin !== undefined && !sameBytes(scope.prefix.subarray(0, origin.prefix.length), origin.prefix);
-  const draftInner = (each: Operation<T>): Draft => draftOf(scope, each, found, isWidened || widens);
+  const draftInner = (each: Operation<T>): Draft => draftOf(scope, each, found);
   const conditions = operation.conditions.map((condition) => withOwnBytes(comparisonOf(scope, condition)));
   const success = operation.success.map(draftInner);
   const failure = operation.failure.map(draftInner);

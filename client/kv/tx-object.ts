@@ -5,7 +5,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { textOfKey } from "../base/arguments.ts";
 import type { Key } from "../base/kv-types.ts";
-import { checkSurplus, warnOnce } from "../base/options.ts";
+import { checkSurplus } from "../base/options.ts";
 import type { Clock } from "../base/ports.ts";
 import type { Scope } from "../commands/scope.ts";
 import { checkCall } from "./kv-options.ts";
@@ -106,16 +106,15 @@ export async function runAttempt<R>(
     if (reads.errors.length > 0) throw reads.errors[0];
     // As after `keys.forEach(async ...)`: the writes that depend on this read are still missing.
     if (pending > 0) throw invalid("the function of transact() did not await a tx.get(); nothing was written");
-    // Not an error, because a correct function may begin a read that it then does not need.
+    // As after `{ ...tx.get(kv, key) }`, the writes may have been computed from a promise instead of its value.
     const unused = results.find((each) => !each.value.isAwaited);
-    if (unused) warnOnce("tx.get", `of ${shown(unused.key)} was never awaited; ${MISSING_AWAIT}`);
+    if (unused && writes.drafts.length > 0)
+      throw invalid(`the function of transact() did not await tx.get() of ${shown(unused.key)}; nothing was written`);
     return value;
   } finally {
     isOpen = false;
   }
 }
-
-const MISSING_AWAIT = "if the await is missing, the transaction has used a promise in place of the value";
 
 function shown(key: Key): string {
   return typeof key === "string" ? JSON.stringify(key) : ArrayBuffer.isView(key) ? keyText(latin1(key)) : "a key";

@@ -1,9 +1,9 @@
 /**
- * Notices a program that treats the immutable `Txn` as a mutable builder, and so commits it without the operations or
- * conditions that it has "added". Deriving several transactions from a common one is correct, so this only warns.
+ * Refuses the commit of a program that treats the immutable `Txn` as a mutable builder, and so would lose the
+ * operations or conditions that it has "added". Several transactions may still be derived from a common one.
  */
 
-import { warnOnce } from "../base/options.ts";
+import { invalidCall } from "../base/options.ts";
 
 export type BuilderMethod = "if" | "do" | "else";
 
@@ -11,33 +11,43 @@ export type BuilderMethod = "if" | "do" | "else";
 export class Lineage {
   readonly #origin: { readonly parent: Lineage; readonly method: BuilderMethod } | null;
   /** How many results of each method have not led to a commit. */
-  readonly #unused: Record<BuilderMethod, number> = { if: 0, do: 0, else: 0 };
-  #isUsed = false;
+  readonly #uncommitted: Record<BuilderMethod, number> = { if: 0, do: 0, else: 0 };
+  /** How many results of `if` were neither extended nor committed. */
+  #looseConditions = 0;
+  #isTouched = false;
+  #isCommitted = false;
 
   constructor(origin: { readonly parent: Lineage; readonly method: BuilderMethod } | null = null) {
     this.#origin = origin;
   }
 
   derive(method: BuilderMethod): Lineage {
-    this.#unused[method]++;
+    this.#touch();
+    this.#uncommitted[method]++;
+    if (method === "if") this.#looseConditions++;
     return new Lineage({ parent: this, method });
   }
 
-  /** Called when the transaction is committed, alone or nested. */
+  /** Called when the transaction is committed, alone or nested. @throws QuorateError INVALID_ARGUMENT */
   use(): void {
-    for (const method of ["if", "do", "else"] as const) this.#warnIfUnused(method);
-    for (let node: Lineage = this; node.#origin && !node.#isUsed; node = node.#origin.parent) {
-      const { parent, method } = node.#origin;
-      node.#isUsed = true;
-      parent.#unused[method]--;
-      // As in `txn.if(c); txn.do(o).commit()`. Other siblings are usually alternatives, or are committed later.
-      if (method !== "if") parent.#warnIfUnused("if");
+    this.#touch();
+    for (const method of ["if", "do", "else"] as const) if (this.#uncommitted[method] > 0) refuse(method);
+    // As in `txn.if(c); txn.do(o).commit()`. Other siblings are usually alternatives, or are committed later.
+    for (let origin = this.#origin; origin; origin = origin.parent.#origin)
+      if (origin.method !== "if" && origin.parent.#looseConditions > 0) refuse("if");
+    for (let node: Lineage = this; node.#origin && !node.#isCommitted; node = node.#origin.parent) {
+      node.#isCommitted = true;
+      node.#origin.parent.#uncommitted[node.#origin.method]--;
     }
   }
 
-  #warnIfUnused(method: BuilderMethod): void {
-    if (this.#unused[method] === 0) return;
-    const advice = `chain the calls, as in txn.${method}(...list).commit(), or use kv.transact()`;
-    warnOnce(method, `returns a new transaction, but the program committed one without that addition; ${advice}`);
+  #touch(): void {
+    if (!this.#isTouched && this.#origin?.method === "if") this.#origin.parent.#looseConditions--;
+    this.#isTouched = true;
   }
+}
+
+function refuse(method: BuilderMethod): never {
+  const advice = `chain the calls, as in txn.${method}(...list).commit(), and build only what you commit`;
+  throw invalidCall(method, `returns a new transaction, but this commit lacks that addition; ${advice}`);
 }

@@ -2,9 +2,10 @@
 
 import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { checkExpiry, isPermanent, numberOf } from "../base/arguments.ts";
-import type { CallOptions, CasOptions, Entry, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
+import type { CallOptions, CasOptions, Entry, ExpiryOptions, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
 import { casResultOf } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
+import { isBelowLevel } from "../commands/stamps.ts";
 import { CallBudget } from "./call-budget.ts";
 import type { KvParts } from "./kv-parts.ts";
 import { retryOnConflict } from "./optimistic-retry.ts";
@@ -41,6 +42,7 @@ export async function update<T>(
   { timeoutMs, signal, ttl, lease, keepTtl }: UpdateOptions,
 ): Promise<Updated<T>> {
   const expiry = { ttl, lease, keepTtl };
+  const keepsByDefault = ttl === undefined && lease === undefined && keepTtl === undefined;
   checkExpiry(expiry);
   // Programs rely on the connection's timeout for each request, even with Infinity.
   const limits = { timeoutMs: timeoutMs === Number.POSITIVE_INFINITY ? undefined : timeoutMs, signal };
@@ -51,7 +53,11 @@ export async function update<T>(
     const entry = await budget.waitFor(kv.get(key, call));
     const value = await change(entry === null ? null : entry.value);
     const expect = entry?.modRevision ?? "absent";
-    const { swapped, revision } = await budget.waitForWrite(kv.cas(key, { expect, value, ...call, ...expiry }));
+    const swap = (how: ExpiryOptions): Promise<Swap> => kv.cas(key, { expect, value, ...call, ...how });
+    // At a level without leases, there is no TTL to keep.
+    const keep = (): Promise<Swap> =>
+      swap({ keepTtl: true }).catch((error: unknown) => (isBelowLevel(error) ? swap({}) : Promise.reject(error)));
+    const { swapped, revision } = await budget.waitForWrite(keepsByDefault ? keep() : swap(expiry));
     return swapped ? withOptionalJson({ value, revision }) : null;
   });
 }

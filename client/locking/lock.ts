@@ -14,8 +14,10 @@ import type { Condition } from "../commands/txn-types.ts";
 
 /** Options of `Kv.lock`, `Kv.tryLock` and `Kv.elect`. */
 export interface LockOptions {
-  /** Stops waiting for the lock, for example `AbortSignal.timeout(5_000)`. */
+  /** Stops waiting for the lock, with ABORTED. */
   readonly signal?: AbortSignal | undefined;
+  /** Stops waiting with TIMEOUT after this many milliseconds. By default, `lock` and `elect` wait for ever. */
+  readonly timeoutMs?: number | undefined;
   /**
    * When this lease ends, the lock is lost. By default the lock gets its own lease with a 30-second TTL, which is
    * released with it.

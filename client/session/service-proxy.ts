@@ -142,7 +142,7 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws QuorateError REQUEST_TOO_LARGE, BUSY, DEADLINE, STORAGE_FULL, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE (the
    *   command was not sent)
    */
-  invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+  async invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
     checkInvocation("invokeOrdered", options, ORDERED);
     return this.#submit(command, () => this.#ordered(options, { everybody: true }));
   }
@@ -152,7 +152,7 @@ export class ServiceProxy implements AsyncDisposable {
    * saves traffic. If that replica withholds the bytes, the client sends the request again.
    * @throws the errors of `invokeOrdered`
    */
-  invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+  async invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
     checkInvocation("invokeOrderedHashed", options, ORDERED);
     return this.#submit(command, () => this.#ordered(options, { everybody: false }));
   }
@@ -164,7 +164,7 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws QuorateError INVALID_ARGUMENT, REQUEST_TOO_LARGE, BUSY, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED,
    * CLOSED
    */
-  invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+  async invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
     checkInvocation("invokeUnordered", options, UNORDERED);
     return this.#submit(command, () => this.#unordered(options, { everybody: true }));
   }
@@ -173,7 +173,7 @@ export class ServiceProxy implements AsyncDisposable {
    * Like `invokeUnordered`, but only one replica sends a result above 1 KiB in full; the others send its digest.
    * @throws the errors of `invokeUnordered`
    */
-  invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+  async invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
     checkInvocation("invokeUnorderedHashed", options, UNORDERED);
     return this.#submit(command, () => this.#unordered(options, { everybody: false }));
   }

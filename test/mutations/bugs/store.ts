@@ -95,11 +95,11 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "nested-deletion-leaves-its-namespace",
     breaks: "safety",
-    rule: "transactions: a nested deletion without bounds stays in its namespace",
+    rule: "transactions: a nested transaction has the namespace of the outer one",
     foundBy: "test/unit/client/kv/slips.test.ts",
     file: "client/kv/transaction.ts",
-    find: "isWidened || widens",
-    replace: "isWidened",
+    find: "sameBytes(origin.scope.prefix, scope.prefix) && ",
+    replace: "",
   },
   {
     name: "revision-removed-in-part",

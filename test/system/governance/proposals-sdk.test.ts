@@ -6,7 +6,7 @@
 
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import type { Transport } from "../../../client/base/ports.ts";
 import { proposalFileText, readProposalFile, withApproval } from "../../../client/governance/ballots/proposal-file.ts";
 import { connectGovernance, type Governance, type Identity, newIdentity } from "../../../client/index.ts";
@@ -146,15 +146,14 @@ test("the SDK reports a governance proposal as done although it replaces its pro
   expect(lost).toBeGreaterThan(0);
 }, 120_000);
 
-test("a proposed rule or grant whose prefix ends with a star is applied, with a warning", async () => {
+test("a proposal with a star in a prefix is refused, unless the prefix is bytes or its rule is deleted", async () => {
   const cluster = await TestCluster.start({ ...ANY_SIZE, clients: "listed" });
   const identity = join(cluster.directory, "admin.key");
   await using owner = await connectGovernance({ cluster: cluster.clusterPath, identity, timeoutMs: 30_000 });
-  const emitted = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-  onTestFinished(() => emitted.mockRestore());
   const keys = publicKeysBytes(newIdentity());
-  expect(await owner.propose({ type: "rule", prefix: "log/*", kind: "append" })).toMatchObject({ state: "done" });
-  expect(await owner.propose({ type: "grant", keys, write: ["app/*"] })).toMatchObject({ state: "done" });
-  await owner.propose({ type: "rule", prefix: "log/*", kind: null });
-  expect(emitted.mock.calls.map(([text]) => /mean "(.*)"/.exec(`${text}`)?.[1])).toEqual(["log/", "app/"]);
+  await expect(owner.propose({ type: "rule", prefix: "log/*", kind: "append" })).rejects.toThrow('mean "log/"');
+  await expect(owner.propose({ type: "grant", keys, write: ["app/*"] })).rejects.toThrow('mean "app/"');
+  const prefix = new TextEncoder().encode("log/*");
+  expect(await owner.propose({ type: "rule", prefix, kind: "append" })).toMatchObject({ state: "done" });
+  expect(await owner.propose({ type: "rule", prefix: "log/*", kind: null })).toMatchObject({ state: "done" });
 }, 120_000);

@@ -1,7 +1,9 @@
 /**
- * With `checkRoundTrip`, a write stores only what its codec reads back, and what a further round trip leaves unchanged.
+ * With `checkRoundTrip`, the default of `json`, a write stores only what its codec reads back, and what a further round
+ * trip leaves unchanged.
  */
-import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { runInNewContext } from "node:vm";
+import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { type Codec, json, type StandardSchema, storedBytes, utf8 } from "../../../../client/base/codecs.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
@@ -14,7 +16,7 @@ const own = (encode: (value: never) => string, decode: (text: string) => unknown
   encode: (value) => utf8.encode(encode(value as never)),
   decode: (raw) => decode(utf8.decode(raw)),
 });
-const strict = <T>(schema: StandardSchema<T>): Codec<T> => json(schema, { checkRoundTrip: true });
+const strict = <T>(schema: StandardSchema<T>): Codec<T> => json(schema);
 const numbers = (transform: (value: number) => number): Codec<number> => strict(z.number().transform(transform));
 const CENTS = numbers((euros) => euros * 100);
 const ADDRESS: Codec<string> = { ...utf8, checkRoundTrip: true, decode: (raw) => z.ipv4().parse(utf8.decode(raw)) };
@@ -24,7 +26,7 @@ cyclic.push(cyclic);
 describe("the bytes that a write with checkRoundTrip stores", () => {
   test.each<[string, Codec<unknown>, unknown, string]>([
     ["a Date that the schema cannot read", strict(z.object({ at: z.date() })), { at: new Date(0) }, "read back"],
-    ["a Map that the schema cannot read", strict(z.map(z.string(), z.number())), new Map([["a", 1]]), "read back"],
+    ["a Map that the schema cannot read", strict(z.map(z.string(), z.number())), new Map([["a", 1]]), "type Map"],
     ["a transform to another type", strict(z.string().transform((text) => text.length)), "abc", "read back"],
     ["a value that its own decode rejects", ADDRESS, "elm", "read back"],
     ["a transform that would run twice", CENTS, 2, "each round trip"],
@@ -128,22 +130,53 @@ test("by default, a write encodes once and does not decode", () => {
   expect(stored({ ...codec, encode: () => [97] as never }, "a")).toBe("a");
 });
 
-test.each<[string, z.ZodType, unknown, string, number]>([
-  ["transforms again", z.number().transform((euros) => euros * 100), 2, "200", 0],
-  ["removes a required field", z.object({ password: z.string() }).transform(() => ({})), { password: "a" }, "{}", 1],
-  ["throws on its own result", z.any().transform((form) => form.password.length), { password: "a" }, "1", 1],
-])(
-  "by default, a schema that %s writes every value, and only its first write is read back",
-  (_, inner, value, text, warnings) => {
-    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-    onTestFinished(() => warn.mockRestore());
-    let validations = 0;
-    const validate = (each: unknown) => {
-      validations++;
-      return inner["~standard"].validate(each);
-    };
-    const schema = { "~standard": { validate } };
-    for (let count = 0; count < 3; count++) expect(stored(json(schema), value)).toBe(text);
-    expect([validations, warn.mock.calls.length]).toEqual([4, warnings]);
-  },
-);
+test("without checkRoundTrip, a schema's transform is stored although reading repeats it", () => {
+  const schema = z.number().transform((euros) => euros * 100);
+  expect(stored(json(schema, { checkRoundTrip: false }), 2)).toBe("200");
+});
+
+class Private {
+  readonly #value = 1;
+  get value(): number {
+    return this.#value;
+  }
+}
+
+test.each<[unknown, string]>([
+  [{ stock: new Map([["lamp", 3]]) }, 'the field "stock" of the value is a value of type Map'],
+  [{ a: [{ b: Number.NaN }] }, 'the field "a.0.b" of the value is NaN'],
+  [Number.POSITIVE_INFINITY, "the value is Infinity"],
+  [[1, undefined], 'the field "1" of the value is undefined'],
+  [undefined, "the value is undefined"],
+  [{ town: Promise.resolve(1) }, "await it first"],
+  [{ total: () => 1 }, "type function"],
+  [{ tags: new Set("a") }, "type Set"],
+  [{ hash: Uint8Array.of(1) }, "type Uint8Array"],
+  [{ cause: Object.assign(new Error("a"), { code: 1 }) }, "type Error"],
+  [{ at: new Date(Number.NaN) }, "an invalid Date"],
+  [{ toJSON: () => ({ inner: new Map() }) }, 'the field "inner"'],
+  [new Private(), "an object without public fields"],
+])("json refuses %o, which it would not store as it is", (value, text) => {
+  expect(() => stored(json(), value)).toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
+  expect(() => stored(json(), value)).toThrow(text);
+});
+
+test("json stores undefined fields, empty objects, instances and objects with a JSON form as usual", () => {
+  const point = new (class {
+    x = 1;
+  })();
+  const value = {
+    a: undefined,
+    b: {},
+    c: Object.create(null),
+    d: point,
+    e: new URL("http://a/"),
+    f: runInNewContext("({})"),
+  };
+  expect(stored(json(), value)).toBe('{"b":{},"c":{},"d":{"x":1},"e":"http://a/","f":{}}');
+});
+
+test("a mismatch with the schema names the field", () => {
+  const codec = json(z.object({ user: z.object({ age: z.number() }) }));
+  expect(() => stored(codec, { user: { age: "7" } })).toThrow('the field "user.age" of the value does not match');
+});

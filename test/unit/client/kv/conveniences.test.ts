@@ -1,9 +1,7 @@
 /** Conveniences of the SDK: JSON of entries, errors that name the key, misspelt options and `update`. */
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { bytes, json } from "../../../../client/base/codecs.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
-
-afterEach(() => vi.restoreAllMocks());
 
 describe("JSON.stringify of a key-value entry from the SDK", () => {
   test("gives revisions as text, and bytes that are not UTF-8 as base64", async () => {
@@ -37,21 +35,15 @@ test("if the SDK's codec cannot decode a value, the error names the key and sugg
   expect((await awaitResult(clock, kv.withCodec(bytes).get("color/sky"), 100))?.value).toEqual(Uint8Array.of(0xff));
 });
 
-test("the SDK warns once about a misspelt option and suggests the right name, but not about valid options", async () => {
-  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+test("the SDK refuses a misspelt option and suggests the right name, but accepts any that is undefined", async () => {
   const { clock, kv } = await connected();
   await awaitResult(
     clock,
-    kv.put("a", "1", { ifAbsent: true, timeoutMs: 1_000, signal: undefined, deadlineMs: undefined }),
+    kv.put("a", "1", { ifAbsent: true, signal: undefined, ...({ other: undefined } as object) }),
   );
-  expect(warn).not.toHaveBeenCalled();
-  const misspelt = { ifrevision: 7n } as object;
-  for (let time = 0; time < 2; time++) await awaitResult(clock, kv.put("a", "2", misspelt));
-  await awaitResult(clock, kv.get("a", { timeout: 5 } as object), 100);
-  const said = warn.mock.calls.map(([text]) => String(text));
-  expect(said).toHaveLength(2);
-  expect(said[0]).toContain('put() has no option "ifrevision", and ignores it; did you mean ifRevision?');
-  expect(said[1]).toContain('get() has no option "timeout"');
+  const misspelt = kv.put("a", "2", { ifrevision: 7n } as object);
+  await expect(misspelt).rejects.toThrow('put() has no option "ifrevision"; did you mean ifRevision?');
+  expect(await awaitResult(clock, kv.get("a"), 100)).toMatchObject({ value: "1" });
 });
 
 describe("kv.update", () => {

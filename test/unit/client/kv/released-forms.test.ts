@@ -1,5 +1,5 @@
 /** TypeScript forms of releases 0.5.0 and 0.6.0, which `npm run check` must accept together. */
-import { expect, expectTypeOf, test, vi } from "vitest";
+import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 import {
   type AdministrationConnectOptions,
@@ -24,7 +24,6 @@ test("a stub of connectAdministration may declare the options of either release,
 });
 
 test("json can be passed to map, and a stub of it may declare the parameters of either release", () => {
-  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   const codecs = [z.string(), z.string().min(2)].map(json);
   expectTypeOf(codecs).toEqualTypeOf<Codec<string>[]>();
   expect(() => codecs[1]?.encode("a")).toThrow("does not match the schema");
@@ -35,9 +34,6 @@ test("json can be passed to map, and a stub of it may declare the parameters of 
     (schema, options) => json(schema, { checkRoundTrip: options?.checkRoundTrip }),
   ];
   for (const stub of stubs) expect(stub(z.string(), { checkRoundTrip: true }).encode("a")).toHaveLength(3);
-  expect(warn).not.toHaveBeenCalled();
   // @ts-expect-error A misspelt option is still a type error.
-  json(z.string(), { checkRoundtrip: true });
-  expect(warn.mock.calls[0]?.[0]).toContain("did you mean checkRoundTrip?");
-  warn.mockRestore();
+  expect(() => json(z.string(), { checkRoundtrip: true })).toThrow("did you mean checkRoundTrip?");
 });

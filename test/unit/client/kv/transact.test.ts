@@ -205,20 +205,21 @@ describe("kv.transact", () => {
     expect(await contentsOf(kv)).toEqual({});
   });
 
-  scenario("commits, and warns, if a read has ended but was never awaited", async ({ kv }) => {
-    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  scenario("writes nothing if a read has ended but was never awaited", async ({ kv }) => {
     await kv.transact(async (tx) => {
       await Promise.all([tx.get(kv, "a"), tx.get(kv, "b").then(String), tx.get(kv, "c").catch(String)]);
+      tx.put(kv, "a", "1");
       return tx.get(kv, "d");
     });
-    expect(warn).not.toHaveBeenCalled();
-    await kv.transact(async (tx) => {
-      const forgotten = tx.get(kv, "user");
-      tx.put(kv, "a", `${await tx.get(kv, "b")} ${JSON.stringify(forgotten)}`);
-    });
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('of "user" was never awaited'), "QuorateWarning"]]);
-    expect(await contentsOf(kv)).toEqual({ a: "null {}" });
-    warn.mockRestore();
+    const forgetful = (writes: boolean) =>
+      kv.transact(async (tx) => {
+        const forgotten = tx.get(kv, "user");
+        const text = `${await tx.get(kv, "b")} ${JSON.stringify(forgotten)}`;
+        if (writes) tx.put(kv, "a", text);
+      });
+    await forgetful(false);
+    await expect(forgetful(true)).rejects.toThrow('did not await tx.get() of "user"');
+    expect(await contentsOf(kv)).toEqual({ a: "1" });
   });
 
   scenario("checks the conditions of tx.put at the commit, even if a later write replaces the put", async ({ kv }) => {

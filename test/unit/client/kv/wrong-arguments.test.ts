@@ -1,5 +1,5 @@
-/** A wrong argument never widens a write, and a call warns of what it ignores. */
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+/** A wrong argument never widens a write, and a call refuses what it would ignore. */
+import { describe, expect, test, vi } from "vitest";
 import { Administration } from "../../../../client/admin/administration.ts";
 import { Governance } from "../../../../client/governance/governance.ts";
 import { checkChange } from "../../../../client/governance/governance-options.ts";
@@ -10,13 +10,6 @@ import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { crypto } from "../fake-replicas.ts";
 import { awaitResult, outcomeOf } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
-
-let warnings: string[] = [];
-beforeEach(() => {
-  warnings = [];
-  vi.spyOn(process, "emitWarning").mockImplementation((text) => void warnings.push(String(text)));
-});
-afterEach(() => vi.restoreAllMocks());
 
 const KEYS = ["a", "in/cache/1", "in/users/1", "z"];
 const LEASE = "0000000000000001";
@@ -130,38 +123,38 @@ test("the table has every method of Kv", async () => {
 });
 
 test.each(Object.entries(METHODS))(
-  "%s refuses wrong arguments, warns of wrong options and those of its siblings, and deletes nothing",
+  "%s refuses wrong arguments, wrong options and those of its siblings, and deletes nothing",
   async (name, [valid, own]) => {
     const { kv, run, left } = await filled();
     const call = callOf(kv, name);
-    const signal = AbortSignal.abort();
-    const stopped = own.includes("signal") ? { signal } : {};
-    await run(() =>
-      call(...valid, { ...Object.fromEntries(ALL_OPTIONS.map((option) => [option, undefined])), ...stopped }),
-    );
-    const foreign = ALL_OPTIONS.filter((option) => !own.split(" ").includes(option));
-    expect(warnings.map((text) => text.split(",")[0])).toEqual(
-      foreign.map((option) => `${name}() has no option "${option}"`),
-    );
+    const refusalOf = async (options: unknown) => {
+      const started = (async () => call(...valid, options))();
+      return started.then(String, ({ code, message }) => `${code} ${message.split(";")[0]}`);
+    };
+    for (const option of ALL_OPTIONS.filter((each) => !`${own} ${CALL}`.split(" ").includes(each)))
+      expect(await refusalOf({ [option]: 1 })).toBe(`INVALID_ARGUMENT ${name}() has no option "${option}"`);
+    const unset = Object.fromEntries(ALL_OPTIONS.map((option) => [option, undefined]));
+    const shared = { ...unset, signal: AbortSignal.abort(), timeoutMs: 100 };
+    let said = "";
+    await run(async () => {
+      said = await refusalOf(shared);
+    });
+    expect(said).toMatch(/^(?!.*has no option)./);
     for (const at of valid.keys()) {
       for (const wrong of [undefined, null, true]) {
         const given = valid.map((each, index) => (index === at ? wrong : each));
         expect(await run(() => call(...given, {})), `argument ${at} is ${wrong}`).not.toBe("ok");
       }
     }
-    // A watch or lock that is not aborted waits until the connection is closed.
-    const start = (options: unknown) => void (async () => call(...valid, options))().catch(() => undefined);
     for (const [wrong, kind] of [
-      [7n, "bigint"],
-      [60, "number"],
-      [["k"], "Array"],
-      [Promise.resolve({}), "Promise"],
-    ]) {
-      warnings = [];
-      start(wrong);
-      expect(warnings[0]).toBe(`${name}() expects an object, not a value of type ${kind}`);
-    }
-    for (const missing of [undefined, null]) start(missing);
+      [7n, "a value of type bigint"],
+      [60, "a value of type number"],
+      [["k"], "a value of type Array"],
+      [Promise.resolve({}), "a value of type Promise"],
+    ])
+      expect(await refusalOf(wrong)).toBe(`INVALID_ARGUMENT ${name}() expects an object, not ${kind}`);
+    // A watch or lock that is not aborted waits until the connection is closed.
+    for (const missing of [undefined, null]) void refusalOf(missing);
     expect(await left()).toEqual(KEYS);
     await run(() => kv.close());
   },
@@ -186,15 +179,19 @@ describe("deleting a range", () => {
       { type: "a" },
     ],
     ...[{ prefix: null }, { from: null }, { from: null, to: "b" }, { to: null }, { prefix: 7 }],
+    ...[{}, { prefix: undefined }, { from: "in/u", to: undefined }, { from: undefined, to: "b" }],
+    { prefix: "in/", limit: 1 },
   ];
 
   test.each(Object.entries(ways))("in %s refuses anything but bounds", async (_, send) => {
     const { kv, run, left } = await filled();
-    const own = [{ key: "a" }, { from: null }].map((fields) => ({ type: "deleteRange", ...fields }));
-    for (const [at, operation] of [...NO_BOUNDS.map((bounds) => op.deleteRange(bounds as never)), ...own].entries())
-      expect(await run(() => send(kv, operation as never)), `case ${at}`).toBe("INVALID_ARGUMENT");
+    for (const [at, bounds] of NO_BOUNDS.entries())
+      expect(await run(() => send(kv, op.deleteRange(bounds as never) as never)), `case ${at}`).toBe(
+        "INVALID_ARGUMENT",
+      );
+    for (const fields of [{}, { key: "a" }, { from: null }, { from: "a", to: undefined }])
+      expect(await run(() => send(kv, { type: "deleteRange", ...fields } as never))).toBe("INVALID_ARGUMENT");
     expect(await left()).toEqual(KEYS);
-    expect(warnings).toEqual([]);
   });
 
   test("refuses an object that has only getters of other fields", async () => {
@@ -221,17 +218,10 @@ describe("deleting a range", () => {
     expect(await left()).toEqual(KEYS);
   });
 
-  test.each(Object.entries(ways))("in %s warns each time that all bounds are undefined", async (way, send) => {
-    const { kv, run, left, fill } = await filled();
-    for (const bounds of [{}, { prefix: undefined }, { from: undefined, to: undefined }, { prefix: "" }]) {
-      await fill();
-      warnings = [];
-      expect(await run(() => send(kv, op.deleteRange(bounds) as never))).toBe("ok");
-      expect(warnings).toEqual(
-        bounds.prefix === "" ? [] : [expect.stringContaining("op.deleteRange() deletes every key")],
-      );
-      expect(await left()).toEqual({ joint: KEYS, namespace: ["a", "z"] }[way] ?? []);
-    }
+  test.each(Object.entries(ways))("in %s deletes all keys for an empty prefix", async (way, send) => {
+    const { kv, run, left } = await filled();
+    expect(await run(() => send(kv, op.deleteRange({ prefix: "" }) as never))).toBe("ok");
+    expect(await left()).toEqual({ joint: KEYS, namespace: ["a", "z"] }[way] ?? []);
   });
 
   class Cached {
@@ -241,29 +231,27 @@ describe("deleting a range", () => {
   }
 
   test.each([
-    ["an open end", { from: "in/u", to: undefined }, ["a", "in/cache/1"], []],
-    ["an inherited bound", new Cached(), ["a", "in/users/1", "z"], []],
+    ["an open end", { from: "in/u" }, ["a", "in/cache/1"]],
+    ["an inherited bound", new Cached(), ["a", "in/users/1", "z"]],
     [
       "a bound from a proxy",
       new Proxy({}, { get: (_, name) => Reflect.get(new Cached(), name) }),
       ["a", "in/users/1", "z"],
-      [],
     ],
-    ["an unknown field", { prefix: "in/", limit: 1 }, ["a", "z"], [expect.stringContaining('has no option "limit"')]],
-  ])("with %s deletes what the bounds select", async (_, bounds, kept, warned) => {
+  ])("with %s deletes what the bounds select", async (_, bounds, kept) => {
     const { kv, run, left } = await filled();
     await run(() => kv.txn().do(op.deleteRange(bounds)).commit());
-    expect([await left(), warnings]).toEqual([kept, warned]);
+    expect(await left()).toEqual(kept);
   });
 });
 
 test.each<[string, (kv: Kv<string>) => unknown]>([
-  ["op.delete() ignores its extra argument", () => methodOf(op, "delete")("k", { ifRevision: 1n })],
-  ["op.deleteRange() ignores its extra argument", () => methodOf(op, "deleteRange")({ from: "a" }, { to: "b" })],
-  ["txn() ignores its extra argument", (kv) => methodOf(kv, "txn")(compare("k").missing())],
-  ["cas() ignores its extra argument", (kv) => methodOf(kv, "cas")("k", { expect: 0n, value: "v" }, { ttl: 60 })],
+  ["op.delete() takes no further argument", () => methodOf(op, "delete")("k", { ifRevision: 1n })],
+  ["op.deleteRange() takes no further argument", () => methodOf(op, "deleteRange")({ from: "a" }, { to: "b" })],
+  ["txn() takes no further argument", (kv) => methodOf(kv, "txn")(compare("k").missing())],
+  ["cas() takes no further argument", (kv) => methodOf(kv, "cas")("k", { expect: 0n, value: "v" }, { ttl: 60 })],
   [
-    'op.delete() has no option "ifRevision", and ignores it; in a transaction, pass conditions to if()',
+    'op.delete() has no option "ifRevision"; in a transaction, pass conditions to if()',
     (kv) =>
       kv
         .txn()
@@ -274,10 +262,9 @@ test.each<[string, (kv: Kv<string>) => unknown]>([
     'op.put() has no option "ifNew"',
     () => jointStep({ type: "write", do: [{ ...op.put("k", "v"), ifNew: true } as never] }),
   ],
-  ["do() ignores the namespace of a nested transaction", (kv) => kv.txn().do(kv.namespace("in/").txn())],
-  ["else() ignores the namespace of a nested transaction", (kv) => kv.namespace("in/").txn().else(kv.txn())],
   ['propose() has no option "conditions"', () => checkChange({ type: "write", do: [], conditions: [] } as never)],
-  ["propose() deletes the quota", () => checkChange({ type: "quota", party: "bob" } as never)],
+  ["propose() got no bytes", () => checkChange({ type: "quota", party: "bob" } as never)],
+  ["propose() got no kind", () => checkChange({ type: "rule", prefix: "a" } as never)],
   [
     'invokeOrdered() has no option "deadline"',
     (kv) => kv.service.invokeOrdered(Uint8Array.of(0), { deadline: 1 } as never),
@@ -286,29 +273,28 @@ test.each<[string, (kv: Kv<string>) => unknown]>([
     'invokeUnordered() has no option "consistensy"',
     (kv) => kv.service.invokeUnordered(Uint8Array.of(0), { crowdedOut: () => false, consistensy: "local" } as never),
   ],
-])("a call warns once: %s", async (text, call) => {
-  const { kv, run } = await filled();
-  for (let time = 0; time < 2; time++) await run(() => call(kv));
-  expect(warnings).toEqual([expect.stringContaining(text)]);
+])("a call is refused: %s", async (text, call) => {
+  const { kv } = await filled();
+  await expect((async () => call(kv))()).rejects.toThrow(text);
 });
 
-test("the later pages of a range add no warning", async () => {
+test("the later pages of a range pass the check of options", async () => {
   const { kv, run } = await filled();
   const keys: string[] = [];
   await run(async () => {
     for await (const { key } of kv.range({ prefix: "in/", pageSize: 1 })) keys.push(key);
   });
-  expect([keys, warnings]).toEqual([["in/cache/1", "in/users/1"], []]);
+  expect(keys).toEqual(["in/cache/1", "in/users/1"]);
 });
 
-test("operations can be passed to map without a warning", () => {
+test("operations can be passed to map, and get a call's options", () => {
   expect(["a"].map(op.delete)).toEqual([{ type: "delete", key: "a" }]);
   expect([{ prefix: "a" }].map(op.deleteRange)).toEqual([{ type: "deleteRange", prefix: "a" }]);
-  expect(warnings).toEqual([]);
+  expect(methodOf(op, "delete")("a", { timeoutMs: 1 })).toEqual({ type: "delete", key: "a" });
 });
 
-test("the methods of administrators warn of options that they ignore, and of a missing flag", async () => {
-  const { clock, cluster, run } = await filled();
+test("the methods of administrators refuse options that they do not have, and a missing flag", async () => {
+  const { clock, cluster } = await filled();
   const { administrators } = cluster.world;
   const options = { cluster: cluster.file, crypto, clock, transport: cluster };
   const administration = await awaitResult(clock, Administration.open({ ...options, administrators }));
@@ -333,9 +319,9 @@ test("the methods of administrators warn of options that they ignore, and of a m
   ] as const;
   for (const [owner, positions] of methods) {
     for (const [name, position] of Object.entries(positions)) {
-      await run(() => methodOf(owner, name)(...Array(position).fill(undefined), ignored));
-      expect(warnings).toContainEqual(expect.stringContaining(`${name}() has no option "expires"`));
+      const call = methodOf(owner, name)(...Array(position).fill(undefined), ignored);
+      await expect(call).rejects.toThrow(`${name}() has no option "expires"`);
     }
   }
-  expect(warnings).toContain("requireEncryption() expects true or false, and takes undefined as false");
+  await expect(administration.requireEncryption(undefined as never)).rejects.toThrow("expects true or false");
 });

@@ -74,13 +74,13 @@ const WRITES: Readonly<Record<string, Write>> = {
 };
 
 describe.each([LEVEL_2, LEVEL_8, LEVEL_9])("at level %i", (level) => {
-  test.each(Object.entries(WRITES))("%s sets, keeps or removes the expiry, in a namespace", async (_, write) => {
+  test.each(Object.entries(WRITES))("%s sets, keeps or removes the expiry, in a namespace", async (name, write) => {
     const { kv: whole, run, secondsLeft } = await bench(level);
     const kv = whole.namespace("n/");
     const lease = await run(kv.lease(45));
     // What is left afterwards of a key that had 60 s, of a permanent key, and of a new key.
     const cases: [ExpiryOptions, (number | null)[]][] = [
-      [{}, [null, null, null]],
+      [{}, [name === "update" ? 60 : null, null, null]],
       [{ keepTtl: false }, [null, null, null]],
       [{ ttl: 30 }, [30, 30, 30]],
       [{ lease }, [45, 45, 45]],

@@ -1,0 +1,40 @@
+/** Finds what `JSON.stringify` would drop or replace without an error, such as a Map, NaN or a promise. */
+import { isRecord, kindOf } from "./options.ts";
+
+export interface Loss {
+  /** From the value down to the field. */
+  readonly path: PropertyKey[];
+  readonly what: string;
+}
+
+/** Call it only for a value that `JSON.stringify` has accepted, which has no cycle. An undefined field is no loss. */
+export function findLoss(given: unknown): Loss | null {
+  if (typeof given === "string" || typeof given === "boolean" || given === null) return null;
+  if (typeof given === "number") return Number.isFinite(given) ? null : { path: [], what: `${given}` };
+  const hasForm = typeof (given as { toJSON?: unknown } | undefined)?.toJSON === "function";
+  const value: unknown = hasForm ? (given as { toJSON(): unknown }).toJSON() : given;
+  if (value === null) return kindOf(given).endsWith(" Date") ? { path: [], what: "an invalid Date" } : null;
+  if (typeof value !== "object") return hasForm ? findLoss(value) : { path: [], what: kindOf(value) };
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at++) {
+      const loss = findLoss(value[at]);
+      if (loss) return { path: [at, ...loss.path], what: loss.what };
+    }
+    return null;
+  }
+  const names = Object.keys(value);
+  if (!isPlain(value) && (names.length === 0 || !isRecord(value)))
+    return { path: [], what: isRecord(value) ? "an object without public fields" : kindOf(value) };
+  for (const name of names) {
+    const field: unknown = value[name as keyof typeof value];
+    const loss = field === undefined ? null : findLoss(field);
+    if (loss) return { path: [name, ...loss.path], what: loss.what };
+  }
+  return null;
+}
+
+/** Also for an object of another realm. */
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
