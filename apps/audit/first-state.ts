@@ -53,7 +53,7 @@ export async function firstState(options: FirstStateOptions, scratchParent: stri
     else if (cluster.origin) {
       const file = join(directory, ORIGIN_FILE);
       await withOrigin({ crypto, cluster, charter, file, scratchParent }, async (origin) =>
-        fill(first, await originEntries({ crypto, charter, origin })),
+        fill(first, await originEntries({ crypto, cluster, charter, origin })),
       );
     }
     return first;

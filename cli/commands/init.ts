@@ -7,7 +7,7 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
-import { type ClusterFile, ORIGIN_REVISION_OFFSET, rotationOf } from "../../protocol/membership/cluster.ts";
+import { type ClusterFile, revisionOffsetAt, rotationOf } from "../../protocol/membership/cluster.ts";
 import { type FaultModel, type Mode, quorumOf, ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
 import { modeText } from "../cluster/status-text.ts";
@@ -178,7 +178,7 @@ export function initCommand(io: Io): Command {
           "The command writes DIR/cluster.json (public), DIR/admin.key and DIR/client.key. For each replica it writes node.yaml,\n" +
           "replica.key and data into DIR/replica-N. For several hosts, copy cluster.json and one replica-N directory to each.\n" +
           "--from-snapshot verifies the file and copies it into every data directory. Each kv-server verifies its copy again at its first\n" +
-          "start. Keys, values and revisions are preserved; the store's revision increases by 2^32; clients open new sessions. With\n" +
+          "start. Keys, values and revisions are preserved; the store's revision jumps ahead; clients open new sessions. With\n" +
           "--cluster (or $KV_CLUSTER) the snapshot must belong to that cluster, whose clients with all rights keep them.\n" +
           "Otherwise the command trusts the cluster file inside the snapshot, so compare the cluster id that it\n" +
           "prints. The fault model, signed requests, f and the client limit are inherited; grants are not.\n" +
@@ -314,7 +314,11 @@ async function restoreCluster(
   const chosen = { mode, replicas, rotation, without, clients: given("clients"), faultModel: given("faultModel") };
   const restored = restoredSettings(old, chosen);
   const from = { clusterId: clusterFile.clusterId, root: hex(root), instance, snapshot: hex(sha256) };
-  const origin = { file: path, level, origin: { ...from, revisionOffset: ORIGIN_REVISION_OFFSET } } as const;
+  const origin = {
+    file: path,
+    level,
+    origin: { ...from, revisionOffset: revisionOffsetAt(Date.now(), old.summary.revision) },
+  } as const;
   const created = await createCluster({ ...options, ...restored.options }, origin);
   for (const line of restored.lines) writeErr(io, `kv: ${line}\n`);
   return created;

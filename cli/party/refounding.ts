@@ -1,6 +1,6 @@
 /**
  * Derives a new cluster's charter from a snapshot (protocol section 11, "Founding"). The result depends only on the
- * file and the options, never on the clock or on the views that one party knows, so that all parties get the same
+ * files and the options, never on the clock or on the views that one party knows, so that all parties get the same
  * bytes.
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
@@ -11,7 +11,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Charter } from "../../protocol/governance/charter.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import type { Party } from "../../protocol/governance/party-file.ts";
-import { rotationOf } from "../../protocol/membership/cluster.ts";
+import { revisionOffsetAt, rotationOf } from "../../protocol/membership/cluster.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { encodeGrant, type ListedClient } from "../../protocol/ordering/grants.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -48,6 +48,7 @@ export function refoundingOf(
   const snapshot = {
     ...{ sha256: hex(sha256), clusterId, instance, root: hex(root) },
     ...{ unproven: options.unproven === true, formerView: options.formerView === true },
+    revisionOffset: revisionOffsetFor(parties, old.summary.revision),
   };
   const rotation = faultModel === "malicious" ? { rotation: rotationOf(clusterFile) } : {};
   const strength = { level: old.summary.level, f: view.f, threshold: view.administratorThreshold };
@@ -89,6 +90,20 @@ export function refoundingOf(
     maxClients: Math.min(Math.max(maxClients, keptClients.length + parties.length), CLIENTS_MAX),
   };
   return { ...old, file, inherited, inCharter: { ...inCharter, kept }, keptClients };
+}
+
+/** The parties' clocks may differ by this much. */
+const CLOCK_ERROR_MS = 24 * 60 * 60 * 1_000;
+
+/** From the median time of the party files, which no minority can choose. @throws CommandExit (usage) */
+function revisionOffsetFor(parties: readonly Party[], revision: number): number | undefined {
+  const timesMs = parties.flatMap(({ file }) => file.createdMs ?? []).sort((a, b) => a - b);
+  const foundedMs = timesMs[timesMs.length >> 1];
+  if (foundedMs === undefined) return undefined;
+  if (foundedMs <= Date.now() + CLOCK_ERROR_MS) return revisionOffsetAt(foundedMs, revision);
+  const names = parties.filter(({ file }) => (file.createdMs ?? 0) >= foundedMs).map(({ name }) => name);
+  const todo = "correct the wrong clock, and if it was theirs, have them run kv party init again";
+  throw usageError(`the party files of ${names.join(", ")} are dated in the future; ${todo}`);
 }
 
 /** Returns undefined for an empty list, so that the charter omits it. */

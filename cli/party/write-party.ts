@@ -67,7 +67,9 @@ export async function writeParty({
   }
   refuseTaken(resolve(directory));
   const identities = byRole(() => newIdentity(nodeCrypto));
-  const place = joins ? { join: { clusterId: joins.clusterFile.clusterId, replica: joins.id } } : {};
+  const place = joins
+    ? { join: { clusterId: joins.clusterFile.clusterId, replica: joins.id } }
+    : { createdMs: Date.now() };
   const about = { name, level: LEVEL_NEWEST, address, ...place };
   const file = await signWith(nodeCrypto, [signer ?? identities.admin], ([admin]) =>
     signPartyFile(nodeCrypto, about, { ...identities, admin: { ...admin, boxKey: identities.admin.boxKey } }),

@@ -22,6 +22,7 @@ import {
   NO_CLUSTER,
   ORIGIN_REVISION_OFFSET,
   opennessOf,
+  revisionOffsetSchema,
 } from "../membership/cluster.ts";
 import { addressUsed } from "../membership/next-view.ts";
 import { writeTag } from "../ordering/view.ts";
@@ -73,6 +74,8 @@ const charterSchema = z.strictObject({
       root: keySchema,
       unproven: z.boolean(),
       formerView: z.boolean(),
+      /** `ORIGIN_REVISION_OFFSET` if no party file has a time. */
+      revisionOffset: z.optional(revisionOffsetSchema),
     }),
   ),
   /** The names of the snapshot's clients. They grant no rights, but preserve key ownership. */

@@ -39,6 +39,8 @@ export const partyFileSchema = z.strictObject({
   address: z.strictObject({ host, clientPort, peerPort, adminPort }),
   /** Only for a party that joins: the cluster, and the id that its replica will have there. */
   join: z.optional(z.strictObject({ clusterId: keySchema, replica: id })),
+  /** Only for a party that founds: when the file was made. A restored cluster's first revision follows from it. */
+  createdMs: z.optional(z.int().check(z.minimum(0))),
   keys: z.strictObject({ replica: keysSchema, admin: keysSchema, client: keysSchema }),
   signatures: z.strictObject({ replica: signatureSchema, admin: signatureSchema, client: signatureSchema }),
 });
@@ -55,7 +57,7 @@ export interface Party {
   readonly file: PartyFile;
 }
 
-export type NewParty = Pick<PartyFile, "name" | "level" | "address" | "join">;
+export type NewParty = Pick<PartyFile, "name" | "level" | "address" | "join" | "createdMs">;
 
 /** Party names appear in command arguments, so they must not start with "-". */
 export function isPartyName(text: string): boolean {
@@ -156,7 +158,14 @@ export function partyNamedKeys(crypto: Crypto, { replica, admin, client }: Party
   return [replica.signKey, admin.signKey, bytesOf(clientIdOf(crypto, client))];
 }
 
-function partyStatement({ name, level, address, join, keys }: NewParty & Pick<PartyFile, "keys">): Uint8Array {
+function partyStatement({
+  name,
+  level,
+  address,
+  join,
+  createdMs,
+  keys,
+}: NewParty & Pick<PartyFile, "keys">): Uint8Array {
   const cluster = latin1(fromHex(join?.clusterId ?? NO_CLUSTER)) as Digest;
   const writer = writeTag(new Writer(512), "quorate/party/1", cluster).u8(join ? 1 : 0);
   writer
@@ -165,6 +174,7 @@ function partyStatement({ name, level, address, join, keys }: NewParty & Pick<Pa
     .u32(level);
   writer.bytes(utf8(address.host)).u32(address.clientPort).u32(address.peerPort).u32(address.adminPort);
   for (const role of ROLES) writer.raw(fromHex(keys[role].signKey)).raw(fromHex(keys[role].boxKey));
+  if (createdMs !== undefined) writer.u53(createdMs);
   return writer.finish();
 }
 

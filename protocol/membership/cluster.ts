@@ -8,7 +8,7 @@ import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { jsonExcess } from "../base/json-limits.ts";
 import { Writer } from "../base/layout.ts";
-import { ADMINISTRATORS_MAX, CLIENTS_MAX, REPLICAS_MAX } from "../base/limits.ts";
+import { ADMINISTRATORS_MAX, CLIENTS_MAX, RAISED_REVISION_MAX, REPLICAS_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, writeTag } from "../ordering/view.ts";
 
@@ -16,10 +16,21 @@ import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, write
 z.config(en());
 
 /**
- * A cluster founded from a snapshot begins this far above the snapshot's revision. The old cluster never gets that far,
- * so no revision exists in both with different content.
+ * A cluster founded from a snapshot begins at least this far above the snapshot's revision. The old cluster never gets
+ * that far, so no revision exists in both with different content.
  */
 export const ORIGIN_REVISION_OFFSET = 4_294_967_296;
+
+/**
+ * Lets a restored cluster begin at its founding time in microseconds, if that is higher. No cluster writes that fast,
+ * so a second restore of one snapshot begins above every revision of the first. Adding the time instead would exhaust
+ * the revisions in a few restores.
+ */
+export function revisionOffsetAt(foundedMs: number, snapshotRevision: number): number {
+  return Math.max(ORIGIN_REVISION_OFFSET, foundedMs * 1_000 - snapshotRevision);
+}
+
+export const revisionOffsetSchema = z.int().check(z.minimum(ORIGIN_REVISION_OFFSET), z.maximum(RAISED_REVISION_MAX));
 
 /** Used in `origin` in place of an old cluster's id and root if the cluster was founded from a charter. */
 export const NO_CLUSTER = "0".repeat(64);
@@ -74,8 +85,8 @@ export const clusterFileSchema = z.strictObject({
       instance: z.int().check(z.minimum(0), z.maximum(Number.MAX_SAFE_INTEGER)),
       /** SHA-256 of the snapshot file, or of the charter. */
       snapshot: keySchema,
-      /** Added to the store revision of the snapshot. */
-      revisionOffset: z.literal(ORIGIN_REVISION_OFFSET),
+      /** Added to the store revision of the snapshot, unless a charter has its own offset. */
+      revisionOffset: revisionOffsetSchema,
     }),
   ),
 });

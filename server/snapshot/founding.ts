@@ -5,7 +5,7 @@
  * Guarantees:
  * 1. Each replica verifies the whole file, and checks that it is the snapshot named by cluster.json or the charter.
  * 2. The new state has the newest version of each key without a lease, with its revisions. The store's revision rises
- *    by the `revisionOffset` in cluster.json. The level stays, unless a charter raises it.
+ *    by the `revisionOffset` in the charter or in cluster.json. The level stays, unless a charter raises it.
  * 3. Sessions are not carried over. Grants, names and settings come only from a charter.
  * 4. After a crash, the founding starts from the beginning.
  */
@@ -16,7 +16,7 @@ import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { CHARTER_FILE, type Charter, fingerprintOf, isChartered } from "../../protocol/governance/charter.ts";
-import { type Cluster, ORIGIN_REVISION_OFFSET } from "../../protocol/membership/cluster.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../storage/base/contract.ts";
 import { charterEntries, type ReadCharter } from "./charter-state.ts";
 import { SNAPSHOT_FILE } from "./file.ts";
@@ -180,12 +180,14 @@ export async function stageOrigin(options: {
 
 /** The first state of a cluster that is founded from this verified snapshot, in key order. */
 export async function originEntries(
-  options: Omit<Parameters<typeof stageOrigin>[0], "cluster" | "staged">,
+  options: Omit<Parameters<typeof stageOrigin>[0], "staged">,
 ): Promise<Iterable<Entry>> {
-  const { charter, crypto, origin } = options;
+  const { cluster, charter, crypto, origin } = options;
+  const revisionOffset = charter?.snapshot?.revisionOffset ?? cluster.origin?.revisionOffset;
+  assert(revisionOffset, "only a cluster with an origin has a first state");
   const newLevel = charter?.settings.level;
   const hasQuota = charter?.settings.quotaBytes !== undefined;
-  const store = await newestEntries(origin, { newLevel, revisionOffset: ORIGIN_REVISION_OFFSET, hasQuota });
+  const store = await newestEntries(origin, { newLevel, revisionOffset, hasQuota });
   const first = store.next().value as Entry;
   const added = charter ? charterEntries(crypto, charter, new Reader(first[1]).u53()) : [];
   return merged(store, hasQuota ? added : [first, ...added].sort(([a], [b]) => (a < b ? -1 : 1)));

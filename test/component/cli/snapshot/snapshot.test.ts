@@ -344,7 +344,7 @@ describe("founding a cluster from a snapshot", () => {
       root: hex(truth.checkpoint(END).root),
       instance: END,
       snapshot: createHash("sha256").update(readFileSync(path)).digest("hex"),
-      revisionOffset: 2 ** 32,
+      revisionOffset: expect.toSatisfy((offset: number) => offset > Date.UTC(2025, 0) * 1_000),
     });
     expect(JSON.parse(out).origin).toEqual(file.origin);
     const copies = [0, 1, 2, 3].map((replica) => folder.in(`new/replica-${replica}/data/snapshot`));
@@ -415,7 +415,9 @@ describe("founding a cluster from a snapshot", () => {
     expect(needsFounding(cluster, { ...state, note: () => null })).toBe(false);
     const keys = [...staged.entries.keys()];
     expect(keys.every((key) => key.startsWith("k"))).toBe(true);
-    expect(new Reader(staged.entries.get("k") as Uint8Array).u53()).toBe(2 ** 32 + END * 20);
+    expect(new Reader(staged.entries.get("k") as Uint8Array).u53()).toBe(
+      Number(founded.origin?.revisionOffset) + END * 20,
+    );
     const entry = keys.find((key) => key !== "k" && truth.store.has(key)) as string;
     expect(staged.entries.get(entry)?.length).toBeGreaterThan(20_000);
     writeFileSync(folder.in("other"), "");

@@ -231,7 +231,7 @@ describe("during kv party found, an attacker who relays the party files", () => 
   test("cannot change any value in a party file undetected", async () => {
     const original = text("bob", "bob.party.json");
     const values = [...original.matchAll(/": "?([\w.]+)/g)];
-    expect(values).toHaveLength(16);
+    expect(values).toHaveLength(17);
     for (const { index, 0: whole } of values) {
       const at = index + whole.length - 1;
       const changed = `${original.slice(0, at)}${original[at] === "7" ? "8" : "7"}${original.slice(at + 1)}`;

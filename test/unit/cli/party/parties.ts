@@ -62,6 +62,12 @@ export class Parties {
     return this.found(dir, undefined, ...options);
   }
 
+  /** The upper median of the party files' times, in microseconds. */
+  foundedUs(): number {
+    const timesMs = NAMES.map((name) => JSON.parse(readFileSync(this.file(name), "utf8")).createdMs as number);
+    return 1_000 * (timesMs.filter(Boolean).sort().at(-2) as number);
+  }
+
   async fingerprint(dir: string): Promise<string> {
     return (await kv(["party", "fingerprint", "--cluster", this.of(dir, "cluster.json")])).out.trim();
   }

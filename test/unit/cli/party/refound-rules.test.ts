@@ -113,8 +113,11 @@ test("kv party found --from-snapshot without --keep preserves write rules, quota
 });
 
 test("kv party found --from-snapshot --quota replaces the snapshot's default quota", async () => {
-  const { executor } = await founded(...from, "--quota", "7");
-  expect([executor.revision, executor.governed.rules?.quotas]).toEqual([2 ** 32 + 5, [{ party: "*", bytes: 7 }]]);
+  const { executor, parties } = await founded(...from, "--quota", "7");
+  expect([executor.revision, executor.governed.rules?.quotas]).toEqual([
+    parties.foundedUs(),
+    [{ party: "*", bytes: 7 }],
+  ]);
 });
 
 test("kv party found --keep moves a party's rights and application clients to its new client key, even if the old is dropped", async () => {

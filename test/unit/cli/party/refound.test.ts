@@ -81,7 +81,7 @@ describe("kv party found --from-snapshot", () => {
     expect(out).toMatch(/\nproven +the old cluster had this data.*\nnot proven +that the newest writes and revoc/s);
     const { executor, cluster } = await parties.start("alice");
     expect([executor.revision, executor.governed.maxClients, executor.governed.clientsMustEncrypt]).toEqual([
-      2 ** 32 + 2,
+      parties.foundedUs(),
       500,
       true,
     ]);
@@ -93,7 +93,7 @@ describe("kv party found --from-snapshot", () => {
     await save(History.of(keys).put("a", "1").administer("grant", encodeGrant(app)));
     await refound("alice", "--keep");
     const { executor, entries } = await parties.start("alice");
-    expect([executor.level, executor.revision]).toEqual([LEVEL_NEWEST, 2 ** 32 + 1]);
+    expect([executor.level, executor.revision]).toEqual([LEVEL_NEWEST, parties.foundedUs()]);
     expect(entries).toEqual([...new Set(entries)].sort());
     expect(await writesOf(app.id)).toEqual([app.write]);
   });
@@ -122,6 +122,19 @@ describe("kv party found --from-snapshot", () => {
     await refound("alice", "--keep");
     expect(await writesOf(founder)).toEqual([app.write]);
     expect(readClusterFile(parties.of("alice", "cluster.json")).clients).toEqual([]);
+  });
+
+  test("takes its first revision from the median time of the party files, unless that is in the future", async () => {
+    const redate = async (name: string, createdMs: number): Promise<void> => {
+      const about = { ...(await readParty(parties.file(name))).file, createdMs };
+      const identities = byRole(() => newIdentity(crypto));
+      writeFileSync(parties.file(name), partyFileText(signPartyFile(crypto, about, identities)));
+    };
+    await redate("dave", 4e12);
+    await refound("alice");
+    expect((await parties.start("alice")).executor.revision).toBeLessThan(4e15);
+    await redate("carol", 4e12);
+    await expectRefused(2, /the party files of carol, dave are dated in the future/);
   });
 
   test("rejects a party file with a key of the old cluster", async () => {
@@ -177,7 +190,7 @@ describe("kv party found --from-snapshot", () => {
       /\nproven +NO VALUE, GRANT OR NAME: only replica 3 at 127.0.0.1, key \w{8} has/,
     );
     expect(readFileSync(parties.of("alice", "charter.json"), "utf8")).toContain('"unproven": true');
-    expect((await parties.start("alice")).executor.revision).toBe(2 ** 32 + 2);
+    expect((await parties.start("alice")).executor.revision).toBe(parties.foundedUs());
     truth.rotate(3).publishViews();
     await expectRefused(4, /a key that the cluster has replaced.* add --former-view/, "--unproven");
   });
