@@ -18,6 +18,7 @@ import { kvService } from "../service/kv-service.ts";
 import { readCharter } from "../snapshot/charter-state.ts";
 import { AdminEndpoint } from "./admin-endpoint.ts";
 import { createAdminRoutes } from "./admin-routes.ts";
+import { requireDurablePlatform } from "./durable-platform.ts";
 import type { Host } from "./host.ts";
 import { listenAt } from "./listen-at.ts";
 import { OwnPorts } from "./own-ports.ts";
@@ -65,6 +66,7 @@ export async function startServer(
   waiting = new AddressWait(output),
 ): Promise<RunningServer> {
   const { cluster, replica: self } = config;
+  requireDurablePlatform(cluster.view.members);
   const charter = readCharter(serverCrypto, config);
   const hasSnapshot = isChartered(cluster) ? charter && "snapshot" in charter : cluster.origin;
   if (hasSnapshot && application.service !== kvService) {
@@ -108,6 +110,7 @@ export async function startServer(
   };
   try {
     await host.start();
+    requireDurablePlatform(host.views.chain.newest.members);
     const { health, answering } = createAdminRoutes(config, shared, host, monitor);
     routes = answering;
     routed.resolve(answering);
