@@ -163,7 +163,7 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
     const warn = (text: string): void => writeErr(io, `kv: warning: ${text}\n`);
     takeEnvironment(program, io);
     takeFileContents(program, io, warn);
-    checkPaths(command, warn);
+    checkPaths(command);
     verbatim = program.opts().output === "json" || VERBATIM_COMMANDS.includes(command.name());
     setSecure(program.opts().secure === true);
     refuseLostBytes(command);

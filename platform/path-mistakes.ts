@@ -10,9 +10,9 @@ export function isSecretAsPath(path: string): boolean {
   return hasSecretKey(path) || (ENCODED.test(path) && !existsSync(path));
 }
 
-/** Only a warning: expanding the tilde would hide the data that is already in such a directory. */
-export function describeTilde(source: string, path: string): string | null {
+/** Why the path is refused, or null. Expanding the tilde would hide the data that is already in such a directory. */
+export function tildeFault(source: string, path: string): string | null {
   const [name] = /^~(?:$|[\w.-]*(?=[\\/]))/.exec(path) ?? [];
   if (name === undefined) return null;
-  return `${source} begins with ${name}, which is taken as a directory named ./${name}, not as the home directory; write the full path`;
+  return `${source} begins with ${name}, which no shell has expanded; write the full path, or ./${name} for a directory of that name`;
 }

@@ -3,7 +3,6 @@
  * the key is taken from a file.
  */
 import { statSync } from "node:fs";
-import { hex } from "../protocol/base/bytes.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { fileText } from "../protocol/config/file-text.ts";
 import { isSmallOrder } from "../protocol/crypto/ed25519.ts";
@@ -21,8 +20,6 @@ export const PUBLIC_KEY_FORMS =
   "an Ed25519 public key (OpenSSH, RFC 4716, PEM, DER, or base64 of DER or of its 32 bytes)";
 
 export const sshKeyBlob = (key: Uint8Array): Buffer => Buffer.concat([Buffer.from(SSH_PREFIX, "hex"), key]);
-
-type Warn = (text: string) => void;
 
 /** A key as its file has it, with what must precede its 32 bytes. `type` is the name of its algorithm in SSH. */
 interface FoundKey {
@@ -66,7 +63,7 @@ function bareKeys(text: string): FoundKey[] {
  * Null for other content, such as Quorate's own key files.
  * @throws QuorateError KEY_FILE_INVALID for a key that cannot be used
  */
-export function publicKeyIn(bytes: Buffer, path: string, warn?: Warn): Uint8Array | null {
+export function publicKeyIn(bytes: Buffer, path: string): Uint8Array | null {
   const invalid = (why: string): QuorateError => new QuorateError("KEY_FILE_INVALID", `${path} ${why}`, { path });
   const text = fileText(bytes).trim();
   const lines = [...text.matchAll(new RegExp(`^(${SSH_TYPE})[ \\t]+(\\S+)`, "gm"))];
@@ -79,17 +76,13 @@ export function publicKeyIn(bytes: Buffer, path: string, warn?: Warn): Uint8Arra
   if (PRIVATE_KEY.test(text) || (found?.prefix && DER_KEY.exec(found.encoded.toString("hex", 0, 8))?.[1]))
     throw invalid("is a private key; load it into your agent or token, and specify its public key file (.pub)");
   if (!found) return null;
-  if (lines.length > 1) throw invalid(`has ${lines.length} keys; keep only the administrator's line`);
+  if (others.length > 0) throw invalid(`has ${others.length + 1} keys; keep only the administrator's`);
   const { encoded, prefix, type = "ssh-ed25519" } = found;
   if (type.startsWith("sk-")) throw invalid(`is a FIDO key, but only a plain Ed25519 key can sign changes; ${CREATE}`);
   if (type !== "ssh-ed25519") throw invalid(`is an ${type} key, but only an Ed25519 key can sign changes; ${CREATE}`);
   const key = Uint8Array.from(encoded.subarray(-32));
   if (key.length < 32 || encoded.subarray(0, -32).toString("hex") !== prefix || isSmallOrder(key))
     throw invalid("is damaged, or is not an Ed25519 public key; export the key again");
-  if (others.length > 0)
-    warn?.(
-      `${path} has ${others.length + 1} keys, and only ${hex(key).slice(0, 8)} is used; give each key its own file`,
-    );
   return key;
 }
 
@@ -97,9 +90,9 @@ export function publicKeyIn(bytes: Buffer, path: string, warn?: Warn): Uint8Arra
  * Also null for an unreadable file, and for a pipe, whose content the reader of secret keys needs.
  * @throws like `publicKeyIn`
  */
-export function readPublicKey(path: string, warn?: Warn): Uint8Array | null {
+export function readPublicKey(path: string): Uint8Array | null {
   try {
-    return statSync(path).isFile() ? publicKeyIn(readLimited(path), path, warn) : null;
+    return statSync(path).isFile() ? publicKeyIn(readLimited(path), path) : null;
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     return null;

@@ -13,7 +13,7 @@ import { z } from "zod";
 import { defaultWorkers } from "../platform/default-workers.ts";
 import { readVariable } from "../platform/environment.ts";
 import { refuseReadable } from "../platform/key-file-access.ts";
-import { describeTilde } from "../platform/path-mistakes.ts";
+import { tildeFault } from "../platform/path-mistakes.ts";
 import { systemCause } from "../platform/system-cause.ts";
 import { usableCores } from "../platform/usable-cores.ts";
 import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/errors.ts";
@@ -314,8 +314,8 @@ export function readSettings(
     if (setting.schema === path && typeof written === "string") {
       const origin = text === undefined ? setting.name : source;
       refuseKeyAsPath(written, origin);
-      const tilde = describeTilde(origin, written);
-      if (tilde) warnings.push(tilde);
+      const tilde = tildeFault(origin, written);
+      if (tilde) throw new QuorateError("CONFIG_INVALID", tilde);
     }
     if (text === undefined) continue;
     if (text === "" && source === setting.variable) throw emptyVariable(source);
@@ -325,7 +325,7 @@ export function readSettings(
     fields = withSetting(fields, setting.name, setting.schema === path ? resolve(text) : valueFrom(text, setting));
   }
   const parsed = nodeFileSchema.safeParse(fields, { error: settingFault, reportInput: true });
-  if (!parsed.success) throw refusal(parsed.error, { file: name, sources, warnings });
+  if (!parsed.success) throw refusal(parsed.error, { file: name, sources });
   return { file: name, node: parsed.data, sources, warnings, beside: (other) => resolve(dirname(name), other) };
 }
 
@@ -339,7 +339,7 @@ function emptyVariable(variable: string): QuorateError {
   return new QuorateError("CONFIG_INVALID", `${variable} is empty; unset it or give it a value`);
 }
 
-function refusal(error: z.ZodError, { file, sources, warnings }: Omit<NodeSettings, "node" | "beside">): QuorateError {
+function refusal(error: z.ZodError, { file, sources }: Pick<NodeSettings, "file" | "sources">): QuorateError {
   const [issue] = error.issues;
   const setting = issue?.path.filter((part) => typeof part === "string").join(".") ?? "";
   const source = sources.get(setting);
@@ -350,10 +350,8 @@ function refusal(error: z.ZodError, { file, sources, warnings }: Omit<NodeSettin
       isChoice ? `${quoted(issue.input)} is not one of ${issue.values.join(", ")}` : issue.message,
     );
   }
-  // A misspelt variable is the likely reason for a missing setting.
-  const hints = issue?.input === undefined ? warnings.map((warning) => `; ${warning}`).join("") : "";
-  if (file !== "") return invalid(file, `${firstIssue(error)}${hints}`);
-  const why = `${variableOf(setting)} is not set; set it, or specify a node.yaml with --config or QUORATE_CONFIG${hints}`;
+  if (file !== "") return invalid(file, firstIssue(error));
+  const why = `${variableOf(setting)} is not set; set it, or specify a node.yaml with --config or QUORATE_CONFIG`;
   return new QuorateError("CONFIG_MISSING", why, { name: variableOf(setting) });
 }
 

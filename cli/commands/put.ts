@@ -11,7 +11,7 @@ import { EXPIRY_NOTE, type ExpiryFlags, expiryOf, keepTtlOption, leaseOption, tt
 import { globalsOf, helpTail } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseExpectation, parseRevision } from "../input/numbers.ts";
-import { readValue } from "../input/value-input.ts";
+import { fileOption, readValue } from "../input/value-input.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -19,8 +19,9 @@ import { swappedText, writtenText } from "../terminal/result-text.ts";
 import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 const VALUE_NOTE =
-  "VALUE is text, @FILE for the contents of a file, or - for stdin. Without VALUE the command reads stdin, as in\n" +
-  "date | kv put now, unless stdin is a file that a shell loop is reading. In scripts, quote a VALUE that may be empty.";
+  "VALUE is text. Without VALUE or --file the command reads stdin, as in date | kv put now, unless stdin is a file that a\n" +
+  "shell loop is reading. Empty input is refused; '' stores an empty value. In scripts, write -- before a quoted KEY and\n" +
+  "VALUE: without it, a VALUE that begins with @ or - is refused or taken for an option.";
 
 export interface PutOptions extends ArgumentForm, ReceiptOption, JointOptions, ExpiryFlags {
   readonly ifRevision?: bigint;
@@ -41,6 +42,7 @@ export function putCommand(io: Io): Command {
     .description("write a value")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
+    .addOption(fileOption())
     .addOption(
       new Option("--if-revision <revision>", "write only if the key is at this revision").argParser(parseRevision),
     )
@@ -58,7 +60,8 @@ export function putCommand(io: Io): Command {
         examples: [
           "kv put greeting hello",
           "date | kv put now",
-          "kv put readme @README.md --if-absent",
+          "kv put readme --file README.md --if-absent",
+          'kv put -- "$key" "$value"',
           "kv put session/7 ada --ttl 3600",
           "kv put session/7 grace --keep-ttl",
           "kv put worker/7 ready --lease 00000000075bcd15",
@@ -71,7 +74,7 @@ export function putCommand(io: Io): Command {
       const globals = globalsOf(command);
       const settings = { ...putConditions(options), ...expiryOf(options) };
       const keyBytes = keyArgument(key, options);
-      const valueBytes = await readValue(value, io, options);
+      const valueBytes = await readValue(value, io, command);
       if (proposes(options)) {
         if (options.ttl !== undefined) throw usageError("a proposal cannot write a key with --ttl");
         if (options.keepTtl) throw usageError("a proposal cannot write a key with --keep-ttl");
@@ -104,6 +107,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .description("compare and swap: write only if the key is at the expected revision")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
+    .addOption(fileOption())
     .addOption(
       new Option("--expect <revision>", "expected revision of the key, or 0 or 'absent' if the key must not exist")
         .argParser(parseExpectation)
@@ -124,7 +128,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .action(async (key: string, value: string | undefined, options: CasOptions, command: Command) => {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);
-      const valueBytes = await readValue(value, io, options);
+      const valueBytes = await readValue(value, io, command);
       const swap = { expect: options.expect, value: valueBytes, ...expiryOf(options) };
       const outcome = await withKv(globals, io, (kv) => settledWrite(kv, kv.cas(keyBytes, swap), casResultOf));
       await writeOut(io, swappedText(globals.output, { key: keyBytes, ...outcome }));

@@ -18,7 +18,7 @@ import { txnFromText } from "../txn/text.ts";
 import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 const OPEN_DELETION =
-  "the last line is a delete without a line end; if the input was cut short, it deletes other keys, which kv restore --revision brings back";
+  "the last line is a delete without a line end, and would delete other keys if the input was cut short; end it with a line end";
 
 export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("txn"))
@@ -45,7 +45,7 @@ JSON\\n". Lines that begin with # are ignored. Input that begins with { is read 
 {"if":[{"key":"a","target":"value","relation":"=","operand":"1"},{"key":"b","missing":true}],
  "do":[{"type":"put","key":"b","value":"1"}],"else":[{"type":"txn","if":[],"do":[]}]}
 Fields that end in Base64, such as keyBase64, are for bytes that are not UTF-8.
-Text has no end mark: input that is cut short runs as far as it goes, perhaps with a shorter prefix. Programs should send JSON.
+A delete must end with a line end. Text has no other end mark, so programs should send JSON.
 
 With --propose, a transaction can contain only conditions, puts and deletes, and is limited to 64 KiB.
 A receipt shows the changes. If there are none, it shows the keys that the transaction names.
@@ -63,7 +63,7 @@ ${RECEIPT_NOTE}`,
       if (io.stdin.isTTY) writeErr(io, "kv: reading the transaction from the terminal; end it with Ctrl-D\n");
       const input = await readAll(io.stdin, LINE_BYTES_MAX);
       if (!input) throw usageError(`the transaction is longer than ${LINE_BYTES_MAX} bytes; split it`);
-      const txn = readTxn(input, (text) => writeErr(io, `kv: warning: ${text}\n`));
+      const txn = readTxn(input);
       if (proposes(options)) {
         if (txn.failure.length > 0)
           throw usageError(
@@ -88,7 +88,7 @@ ${RECEIPT_NOTE}`,
 }
 
 /** @throws CommandExit (usage), with the location of the error */
-export function readTxn(input: Uint8Array, warn: (text: string) => void = () => {}): NestedTxn<Uint8Array> {
+export function readTxn(input: Uint8Array): NestedTxn<Uint8Array> {
   const compressed = compressedText(input);
   if (compressed !== null) throw usageError(`the transaction ${compressed}`);
   const text = exactFileText(input);
@@ -97,8 +97,7 @@ export function readTxn(input: Uint8Array, warn: (text: string) => void = () => 
   const lines = new Map<unknown, number>();
   try {
     const txn = txnFrom(text.trimStart().startsWith("{") ? jsonIn(text) : txnFromText(text, lines), lines);
-    // Released versions accept text without a final line end, so this cannot be an error.
-    if (/^\s*delete\s/.test(text.slice(text.lastIndexOf("\n") + 1))) warn(OPEN_DELETION);
+    if (/^\s*delete\s/.test(text.slice(text.lastIndexOf("\n") + 1))) throw usageError(OPEN_DELETION);
     if (txn.conditions.length + txn.success.length + txn.failure.length > 0) return txn;
   } catch (error) {
     if (error instanceof LineError) throw usageError(error.message);

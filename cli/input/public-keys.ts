@@ -12,21 +12,10 @@ import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeErr } from "../terminal/io.ts";
-import { oneLine } from "../terminal/text.ts";
+import type { Io } from "../terminal/io.ts";
 import { readInput } from "./piped-files.ts";
 
 const FORMS = `specify a file that kv admin-key wrote, a file with its output, or ${PUBLIC_KEY_FORMS}`;
-const printed = new WeakMap<Io, Set<string>>();
-
-/** Prints each warning once, although a command may read a key file several times. */
-export function keyFileWarner(io: Io): (text: string) => void {
-  return (text) => {
-    const texts = printed.get(io) ?? new Set();
-    if (!texts.has(text)) writeErr(io, `kv: warning: ${oneLine(text)}\n`);
-    printed.set(io, texts.add(text));
-  };
-}
 
 /** The key that a name refers to: a client id or an administrator's key. @throws like `signKeyIn` */
 export function namedKeyIn(io: Io, path: string): string {
@@ -59,9 +48,9 @@ function signKeyOf(text: string): string | null {
 }
 
 /** Converts a public key file to what `kv admin-key` prints. */
-function readKeyJson(io: Io, path: string): string {
+function readKeyJson(_io: Io, path: string): string {
   const bytes = readBytes(path);
-  const key = publicKeyIn(bytes, path, keyFileWarner(io));
+  const key = publicKeyIn(bytes, path);
   if (key) return JSON.stringify({ signKey: hex(key) });
   return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}; ${FORMS}`, { path }));
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Command, Option } from "commander";
-import { describeTilde, isSecretAsPath } from "../../platform/path-mistakes.ts";
+import { isSecretAsPath, tildeFault } from "../../platform/path-mistakes.ts";
 import { hasSecretKey, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { variableFault } from "../../protocol/config/variable-text.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -53,17 +53,17 @@ const PATH = /^(?:files?|dir|receipts|\w+\.(?:json|yaml))\b/;
 const READS_KEYS = /^--(?:cluster|identity|key-file|\w+-key)$/;
 
 /**
- * Refuses a secret in place of a path before any message can repeat it, and warns of a tilde.
+ * Refuses a secret in place of a path before any message can repeat it, and a tilde.
  * @throws CommandExit (usage)
  */
-export function checkPaths(command: Command, warn: (text: string) => void): void {
+export function checkPaths(command: Command): void {
   const checkPath = (name: string, value: unknown, readsKeys: boolean): void => {
     for (const path of [value].flat()) {
       if (typeof path !== "string") continue;
       if (readsKeys ? isSecretAsPath(path) : hasSecretKey(path))
         throw usageError(`an argument or variable ${SECRET_AS_PATH}`);
-      const tilde = describeTilde(name, path);
-      if (tilde) warn(tilde);
+      const tilde = tildeFault(name, path);
+      if (tilde) throw usageError(tilde);
     }
   };
   const values = command.optsWithGlobals();

@@ -1,57 +1,59 @@
 /**
- * The VALUE of a command: the argument itself, `@file`, or stdin for `-` and for no argument. A missing argument is
- * refused in a shell loop that reads a file on stdin, because the rest of that file would become the value.
+ * The value of a command: its argument, the file of `--file`, or else stdin. No argument names a file by itself,
+ * because a script may pass text that somebody else wrote. A missing argument is refused in a shell loop that reads a
+ * file on stdin, because the rest of that file would become the value.
  */
 
 import { createReadStream } from "node:fs";
+import { type Command, Option } from "commander";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeErr } from "../terminal/io.ts";
-import { printable } from "../terminal/text.ts";
-import { argumentBytes } from "./exact-arguments.ts";
 import { type ArgumentForm, argumentIn } from "./keys.ts";
 
-const MISSING = "VALUE is missing: specify a value, '' for an empty value, or - to read standard input";
-const NO_INPUT = "kv: warning: standard input is empty, so the value is empty; if that is intended, pass '' as VALUE\n";
+const MISSING = "VALUE is missing: specify a value, '' for an empty value, or --file - to read standard input";
+const AS_TEXT = "to store it as text, write -- before KEY";
 
-/** @throws QuorateError VALUE_TOO_LARGE; CommandExit (usage) if there is no value, or its file cannot be read */
-export async function readValue(argument: string | undefined, io: Io, form: ArgumentForm = {}): Promise<Uint8Array> {
-  if (argument === undefined && io.sharesStdin()) throw usageError(MISSING);
-  if (argument === undefined || argument === "-") {
-    if (io.stdin.isTTY) writeErr(io, "kv: reading the value from the terminal; end it with Ctrl-D\n");
-    const input = notTooLarge(await readAll(io.stdin, VALUE_BYTES_MAX), "the value on stdin");
-    // Usually the command before the pipe has failed, or an unquoted variable was empty.
-    if (input.length === 0) writeErr(io, NO_INPUT);
-    return input;
+export function fileOption(): Option {
+  return new Option("--file <file>", "read the value from this file; - for stdin");
+}
+
+/** @throws QuorateError VALUE_TOO_LARGE; CommandExit (usage) if the value is missing, ambiguous or unreadable */
+export async function readValue(argument: string | undefined, io: Io, command: Command): Promise<Uint8Array> {
+  const options = command.opts<ArgumentForm & { file?: string }>();
+  const words = (command.parent as Command & { rawArgs: string[] }).rawArgs;
+  const optionsEnd = words.includes("--") ? words.indexOf("--") : words.length;
+  // As one word, it could be the text of a variable, as in `kv put "$key" "$value"`.
+  if (words.slice(0, optionsEnd).some((word) => word.startsWith("--file=")))
+    throw usageError(`write --file and its path as two arguments; if --file=… is the value, ${AS_TEXT}`);
+  if (argument === undefined) {
+    if (options.file === undefined && io.sharesStdin()) throw usageError(MISSING);
+    return await readInput(options.file ?? "-", io);
   }
-  if (argument.startsWith("@")) return await readValueFile(argumentBytes(argument));
-  const value = argumentIn(argument, form, "VALUE");
+  if (options.file !== undefined) throw usageError("specify either VALUE or --file");
+  if (optionsEnd >= words.length - 1 && (argument === "-" || argument.startsWith("@"))) {
+    const asFile = argument === "-" ? "to read standard input, write --file -" : "to read a file, write --file PATH";
+    throw usageError(`a VALUE that begins with ${argument[0]} is ambiguous; ${asFile}; ${AS_TEXT}`);
+  }
+  const value = argumentIn(argument, options, "VALUE");
   return notTooLarge(value.length > VALUE_BYTES_MAX ? null : value, "the value");
 }
 
-async function readValueFile(argument: Uint8Array): Promise<Uint8Array> {
-  if (argument.length === 1) {
-    throw usageError("VALUE @ has no file name; use @FILE. To store text that begins with @, send it through a pipe");
-  }
-  const path = Buffer.from(argument.subarray(1));
-  const file = printable(path);
-  let value: Uint8Array | null;
-  try {
-    value = await readAll(createReadStream(path), VALUE_BYTES_MAX);
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === undefined) throw error;
-    const why =
-      code === "ENOENT"
-        ? "does not exist"
-        : code === "EISDIR"
-          ? "is a directory"
-          : `cannot be read ${systemCause(error)}`;
-    throw usageError(`file ${file} ${why}; to store text that begins with @, send it through a pipe`);
-  }
-  return notTooLarge(value, `file ${file}`);
+async function readInput(file: string, io: Io): Promise<Uint8Array> {
+  if (file === "-" && io.stdin.isTTY) writeErr(io, "kv: reading the value from the terminal; end it with Ctrl-D\n");
+  const what = file === "-" ? "standard input" : `file ${file}`;
+  const input = await readAll(file === "-" ? io.stdin : createReadStream(file), VALUE_BYTES_MAX).catch(
+    (error: NodeJS.ErrnoException) => {
+      if (error.code === undefined) throw error;
+      const why = { ENOENT: "does not exist", EISDIR: "is a directory" }[error.code];
+      throw usageError(`${what} ${why ?? `cannot be read ${systemCause(error)}`}`);
+    },
+  );
+  // Usually the command that produced it has failed, or an unquoted variable was empty.
+  if (input?.length === 0) throw usageError(`${what} is empty; to store an empty value, pass '' as VALUE`);
+  return notTooLarge(input, what);
 }
 
 function notTooLarge(value: Uint8Array | null, what: string): Uint8Array {

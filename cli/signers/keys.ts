@@ -14,7 +14,6 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { compressedText } from "../../protocol/config/compression.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import type { Globals } from "../input/globals.ts";
-import { keyFileWarner } from "../input/public-keys.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { counted } from "../terminal/text.ts";
 
@@ -33,7 +32,7 @@ export async function readAdministratorKey(
   path: string,
   readSecret = readIdentityFile,
 ): Promise<AdministratorKey> {
-  const signKey = readPublicKey(path, keyFileWarner(user.io));
+  const signKey = readPublicKey(path);
   if (signKey) return signerFor(user, signKey);
   return await readSecret(path).catch((error: unknown) => {
     throw unknownForm(path) ?? error;

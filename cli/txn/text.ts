@@ -161,7 +161,7 @@ function optionsIn(words: readonly Word[]): { fields: Fields; others: string[] }
     if (quoted || !text.startsWith("--")) {
       if (!quoted && text.startsWith("@")) {
         throw new LineError(
-          `${text} looks like @FILE, which transactions do not support; put quotes around it if it is text`,
+          `${text} looks like @FILE, but transactions read no files; put quotes around it if it is text`,
         );
       }
       others.push(text);

@@ -3,6 +3,8 @@
  * between its words. So `listen.adminHost` is QUORATE_LISTEN_ADMIN_HOST.
  */
 import type { z } from "zod";
+import { QuorateError } from "../base/errors.ts";
+import { closest } from "../base/resemblance.ts";
 import { quoted } from "./json-text.ts";
 
 const PREFIX = "QUORATE_";
@@ -76,7 +78,10 @@ export function withSetting(fields: unknown, name: string, value: unknown): unkn
   return { ...group, [field]: rest.length === 0 ? value : withSetting(former, rest.join("."), value) };
 }
 
-/** Returns a warning for each variable that resembles a setting but is unknown. */
+/**
+ * Returns a warning for each variable that has the prefix, but resembles no setting.
+ * @throws QuorateError CONFIG_INVALID for a misspelt one, because the replica would run with another setting than meant
+ */
 export function unknownVariables(env: Environment, settings: readonly Setting[]): string[] {
   const known = [...settings.map(({ variable }) => variable), ...OTHER_VARIABLES];
   return Object.keys(env)
@@ -84,32 +89,9 @@ export function unknownVariables(env: Environment, settings: readonly Setting[])
     .filter((name) => !OF_A_SERVICE.test(`${name}=${env[name]}`))
     .sort()
     .flatMap((name) => {
-      const meant = closest(name, known);
-      if (meant === null && !name.startsWith(PREFIX)) return [];
-      const todo = meant === null ? "kv-server --help lists the variables" : `did you mean ${meant}?`;
-      return [`the variable ${/^\w+$/.test(name) ? name : quoted(name)} is not a setting and is ignored; ${todo}`];
+      const meant = closest(name, known, TYPING_ERRORS_MAX);
+      const what = `the variable ${/^\w+$/.test(name) ? name : quoted(name)} is not a setting`;
+      if (meant !== null) throw new QuorateError("CONFIG_INVALID", `${what}; rename it to ${meant}, or unset it`);
+      return name.startsWith(PREFIX) ? [`${what} and is ignored; kv-server --help lists the variables`] : [];
     });
-}
-
-function closest(name: string, known: readonly string[]): string | null {
-  const letters = (text: string): string => text.toUpperCase().replace(/[^A-Z0-9]/g, "");
-  const typed = letters(name);
-  const near = known
-    .filter((other) => Math.abs(letters(other).length - typed.length) <= TYPING_ERRORS_MAX)
-    .map((other) => ({ other, errors: editDistance(typed, letters(other)) }))
-    .filter(({ errors }) => errors <= TYPING_ERRORS_MAX);
-  return near.sort((a, b) => a.errors - b.errors)[0]?.other ?? null;
-}
-
-function editDistance(from: string, to: string): number {
-  let row = Array.from({ length: to.length + 1 }, (_, length) => length);
-  for (const [at, letter] of [...from].entries()) {
-    const next = [at + 1];
-    for (const [column, other] of [...to].entries()) {
-      const replaced = (row[column] ?? 0) + (letter === other ? 0 : 1);
-      next.push(Math.min(replaced, (row[column + 1] ?? 0) + 1, (next[column] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[to.length] ?? 0;
 }

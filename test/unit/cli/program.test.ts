@@ -1,13 +1,11 @@
 // Tier: slow-unit
 /** Usage, exit codes and help of the whole program, without a cluster. */
-import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { CommanderError } from "commander";
 import { describe, expect, test } from "vitest";
-import { readValue } from "../../../cli/input/value-input.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import { endingOf } from "../../../cli/terminal/exit.ts";
 import { ASK_OUTCOME, UnknownOutcomeError } from "../../../client/base/errors.ts";
-import { utf8 } from "../../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../../protocol/base/errors.ts";
 import { folderPerTest, kv, testIo } from "./streams.ts";
 
@@ -346,41 +344,6 @@ describe("kv's global options and input checks", () => {
   });
 });
 
-describe("the VALUE argument of kv put", () => {
-  test("is taken literally, from @FILE, or from stdin", async () => {
-    expect(await readValue("text", testIo())).toEqual(utf8("text"));
-    expect(await readValue("", testIo())).toEqual(utf8(""));
-    writeFileSync(folder.in("file"), Uint8Array.of(0, 255));
-    expect(Buffer.from(await readValue(`@${folder.in("file")}`, testIo()))).toEqual(Buffer.of(0, 255));
-    expect(Buffer.from(await readValue("-", testIo({ stdin: Uint8Array.of(10, 255) })))).toEqual(Buffer.of(10, 255));
-    const piped = testIo({ stdin: "piped\n" });
-    expect(Buffer.from(await readValue(undefined, piped))).toEqual(Buffer.from("piped\n"));
-  });
-
-  test("is read from a stdin shared with the calling script only if - is given", async () => {
-    const list = testIo({ stdin: "c 3\nd 4\n", sharesStdin: true });
-    await expect(readValue(undefined, list)).rejects.toThrow(/VALUE is missing.* or - to read standard input/);
-    expect(Buffer.from(await readValue("-", list)).toString()).toBe("c 3\nd 4\n");
-    for (const verb of [["put"], ["cas", "--expect", "absent"]]) {
-      expect(await kv([...verb, "k"], { sharesStdin: true })).toMatchObject({
-        code: 2,
-        err: expect.stringMatching(/^kv: VALUE is missing/),
-      });
-    }
-  });
-
-  test("is rejected if it is too large, or names a missing file or a directory", async () => {
-    const large = "x".repeat(1536 * 1024 + 1);
-    await expect(readValue(large, testIo())).rejects.toMatchObject({ code: "VALUE_TOO_LARGE" });
-    await expect(readValue("-", testIo({ stdin: large }))).rejects.toMatchObject({ code: "VALUE_TOO_LARGE" });
-    await expect(readValue(`@${folder.in("no")}`, testIo())).rejects.toThrow(/does not exist/);
-    mkdirSync(folder.in("dir"));
-    await expect(readValue(`@${folder.in("dir")}`, testIo())).rejects.toThrow(/is a directory/);
-    await expect(readValue("@", testIo())).rejects.toThrow(/has no file name/);
-    expect((await readValue("-", testIo({ stdin: large.slice(1) }))).length).toBe(1536 * 1024);
-  });
-});
-
 describe("kv's error reporting", () => {
   test.each([
     ["CONFLICT", 4],
@@ -453,15 +416,4 @@ test("kv client-key creates a private key file and never overwrites it; kv id pr
     code: 2,
     err: expect.stringContaining("does not exist"),
   });
-});
-
-test.for([
-  [undefined, "", true],
-  ["-", "", true],
-  ["-", "text", false],
-  ["", "", false],
-] as const)("the VALUE %j with the input %j warns of an empty value: %s", async ([argument, stdin, warns]) => {
-  const io = testIo({ stdin });
-  expect(await readValue(argument, io)).toHaveLength(stdin.length);
-  expect(io.err().includes("warning: standard input is empty")).toBe(warns);
 });

@@ -83,13 +83,9 @@ test.each([
   ["PEM without line ends", pem.replaceAll("\n", "")],
   ["RFC 4716", putty],
   ["base64", `${der.toString("base64")}\n`],
-])("a second key in %s gets a warning", (_, content) => {
-  const warn = vi.fn();
-  expect(publicKeyIn(Buffer.from(content), "a.pub", warn)).toEqual(read(line));
-  expect(publicKeyIn(Buffer.from(content + content), "a.pub", warn)).toEqual(read(line));
-  expect(warn.mock.calls).toEqual([
-    [expect.stringContaining(`has 2 keys, and only ${der.toString("hex", 12, 16)} is used`)],
-  ]);
+])("a second key in %s is refused", (_, content) => {
+  expect(publicKeyIn(Buffer.from(content), "a.pub")).toEqual(read(line));
+  expect(() => publicKeyIn(Buffer.from(content + content), "a.pub")).toThrow("has 2 keys");
 });
 
 test.each([

@@ -59,12 +59,13 @@ describe("content in a variable", () => {
     expect((await kv(["id", "-o", "json"], { env: { KV_IDENTITY_DATA } })).out).toContain(hex(keys.signKey));
   });
 
-  test("a path takes precedence, with a warning unless it is an option", async () => {
+  test("a path in an option takes precedence, and one in a variable is refused as ambiguous", async () => {
     const KV_IDENTITY = folder.in("c/client.key");
     const expected = await kv(["id", KV_IDENTITY]);
     expect(await kv(["id", "--identity", KV_IDENTITY], { env: { KV_IDENTITY_DATA: text } })).toEqual(expected);
-    const err = "kv: warning: KV_IDENTITY_DATA is ignored, because KV_IDENTITY is set\n";
-    expect(await kv(["id"], { env: { KV_IDENTITY, KV_IDENTITY_DATA: text } })).toEqual({ ...expected, err });
+    const [env, both] = [{ KV_IDENTITY, KV_IDENTITY_DATA: text }, "KV_IDENTITY and KV_IDENTITY_DATA are both set"];
+    expect(await kv(["id"], { env })).toEqual({ code: 2, out: "", err: expect.stringContaining(both) });
+    expect(() => optionsFromEnvironment(env)).toThrow(both);
   });
 
   test("an error names the variable", async () => {
@@ -115,14 +116,10 @@ test.each([0, Number.NaN])("connect refuses a connectTimeoutMs of %s", async (co
   await expect(connect({ cluster, connectTimeoutMs })).rejects.toThrow(/^connectTimeoutMs must be/);
 });
 
-test("kv and a replica warn of a path that begins with a tilde", async () => {
-  expect((await kv(["id", "--identity=~/a.key"])).err).toMatch(/^kv: warning: --identity begins with ~,/);
-  expect((await kv(["id", "~ada/a.key"])).err).toMatch(/^kv: warning: FILE begins with ~ada,/);
-  for (const path of ["./~/a.key", "~a.key"]) expect((await kv(["id", path])).err).not.toContain("warning");
-  expect(readSettings(nodeFileWith("dataDir", "~/data"), { env: {} }).warnings).toEqual([
-    expect.stringMatching(/^dataDir begins with ~,/),
-  ]);
-  expect(readSettings(node, { env: { QUORATE_DATA_DIR: "~" } }).warnings).toEqual([
-    expect.stringMatching(/^QUORATE_DATA_DIR begins/),
-  ]);
+test("kv and a replica refuse a path that begins with a tilde", async () => {
+  expect((await kv(["id", "--identity=~/a.key"])).err).toMatch(/^kv: --identity begins with ~,/);
+  expect((await kv(["id", "~ada/a.key"])).err).toMatch(/^kv: FILE begins with ~ada,/);
+  for (const path of ["./~/a.key", "~a.key"]) expect((await kv(["id", path])).err).not.toContain("begins with");
+  expect(() => readSettings(nodeFileWith("dataDir", "~/data"), { env: {} })).toThrow(/^dataDir begins with ~,/);
+  expect(() => readSettings(node, { env: { QUORATE_DATA_DIR: "~" } })).toThrow(/^QUORATE_DATA_DIR begins/);
 });

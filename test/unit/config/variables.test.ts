@@ -151,28 +151,27 @@ describe("server environment variables", () => {
     );
   });
 
-  test("an error about a missing variable names it, along with a misspelled one that is set", () => {
-    const { QUORATE_KEY_FILE, ...others } = own;
-    expect(() => loadServerConfig(null, { env: { ...others, QUORATE_KEYFILE: QUORATE_KEY_FILE } })).toThrow(
-      /^QUORATE_KEY_FILE is not set; .*QUORATE_KEYFILE is not a setting/,
-    );
+  test("an error about a missing variable names it", () => {
+    const others = { ...own, QUORATE_KEY_FILE: undefined };
+    expect(() => loadServerConfig(null, { env: others })).toThrow(/^QUORATE_KEY_FILE is not set; /);
     expect(() => loadServerConfig(null, { env: { ...own, QUORATE_TLS_CERT_FILE: "c" } })).toThrow(
       /^QUORATE_TLS_KEY_FILE is not set/,
     );
   });
 
   test.each([
-    ["QUORATE_LOG_LEVL", "did you mean QUORATE_LOG_LEVEL?"],
-    ["QUORATE_LISTEN_ADMINHOST", "did you mean QUORATE_LISTEN_ADMIN_HOST?"],
-    ["QUORATE_HEAP_MB", "did you mean QUORATE_HEAP_MIB?"],
-    ["QOURATE_WORKERS", "did you mean QUORATE_WORKERS?"],
-    ["quorate_workers", "did you mean QUORATE_WORKERS?"],
-    ["QUORATE_PORT", "kv-server --help lists the variables"],
-  ])("the unknown variable %s is ignored with a warning and a hint", (variable, todo) => {
-    const { warnings, workers } = loadServerConfig(file, { env: { [variable]: "7" } });
-    expect([warnings, workers]).toEqual([
-      [`the variable ${variable} is not a setting and is ignored; ${todo}`],
-      loadServerConfig(file).workers,
+    ["QUORATE_LOG_LEVL", "QUORATE_LOG_LEVEL"],
+    ["QUORATE_LISTEN_ADMINHOST", "QUORATE_LISTEN_ADMIN_HOST"],
+    ["QUORATE_HEAP_MB", "QUORATE_HEAP_MIB"],
+    ["QOURATE_WORKERS", "QUORATE_WORKERS"],
+    ["quorate_workers", "QUORATE_WORKERS"],
+  ])("the misspelled variable %s prevents the start", (variable, meant) => {
+    expect(() => loadServerConfig(file, { env: { [variable]: "7" } })).toThrow(`rename it to ${meant}, or unset it`);
+  });
+
+  test("a variable that resembles no setting is ignored with a warning", () => {
+    expect(loadServerConfig(file, { env: { QUORATE_PORT: "7" } }).warnings).toEqual([
+      "the variable QUORATE_PORT is not a setting and is ignored; kv-server --help lists the variables",
     ]);
   });
 

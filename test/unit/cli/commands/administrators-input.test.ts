@@ -1,19 +1,18 @@
 /** What `kv` and the SDK say about an administrator's key files, and about prefixes that end with a star. */
 import { generateKeyPairSync } from "node:crypto";
 import { chmodSync, writeFileSync } from "node:fs";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { signKeyIn } from "../../../../cli/input/public-keys.ts";
 import { readAdministratorKey } from "../../../../cli/signers/keys.ts";
 import { connect, connectAdministration } from "../../../../client/connect.ts";
 import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
-import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { SINCE } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { crypto } from "../../client/fake-replicas.ts";
 import { testIo } from "../streams.ts";
 import { newCluster } from "./fake-cluster.ts";
 
-const STAR = 'the * at the end of the prefix "app/*" is an ordinary character, not a wildcard';
+const STAR = 'the * in the prefix "app/*" is no wildcard';
 const keys = publicKeysBytes(newIdentity(crypto));
 const newPem = (): string => `${generateKeyPairSync("ed25519").publicKey.export({ type: "spki", format: "pem" })}`;
 
@@ -27,9 +26,7 @@ function started() {
     return cluster.folder.in(name);
   };
   write("admin.key", keyFileText("admin", administrator));
-  const emitted = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-  onTestFinished(() => emitted.mockRestore());
-  return { ...cluster, administrator, write, emitted };
+  return { ...cluster, administrator, write };
 }
 
 test.each([
@@ -50,42 +47,41 @@ test("--admin-key still advises chmod for a secret key that others can read, and
   expect((await kv(`client limit 20 --admin-key ${write("a.key", text.slice(0, 99))}`)).err).toContain("from a backup");
 });
 
-test("a command uses the first of two PEM keys, and warns once however often it reads them", async () => {
-  const { write } = started();
-  const first = newPem();
-  const [path, io] = [write("two.pem", first + newPem()), testIo()];
-  const key = signKeyIn(io, write("one.pem", first));
-  expect(signKeyIn(io, path)).toEqual(key);
-  expect((await readAdministratorKey({ io, globals: { output: "simple" } }, path)).signKey).toEqual(key);
-  const used = hex(key).slice(0, 8);
-  expect(io.err()).toBe(`kv: warning: ${path} has 2 keys, and only ${used} is used; give each key its own file\n`);
+test("a file with two PEM keys is refused", async () => {
+  const [path, io] = [started().write("two.pem", newPem() + newPem()), testIo()];
+  expect(() => signKeyIn(io, path)).toThrow("has 2 keys");
+  await expect(readAdministratorKey({ io, globals: { output: "simple" } }, path)).rejects.toThrow("has 2 keys");
 });
 
 test.each([
   `client grant --keys ${hex(keys)} --write app/*`,
-  `client grant --keys ${hex(keys)} --read-hex ${hex(utf8("app/*"))} --sign-only ~`,
   "client add ~ --name alice/app --read app/*",
-])("kv warns once of the star in: %s", async (line) => {
-  const { kv, folder, emitted } = started();
-  const { err } = await kv(line.replace("~", folder.in("new")));
-  expect(err.split(`warning: ${STAR}`)).toHaveLength(2);
-  expect(emitted).not.toHaveBeenCalled();
+  "rule set app/* owned",
+])("kv refuses the star in: %s", async (line) => {
+  const { kv, folder } = started();
+  expect(await kv(line.replace("~", folder.in("new")))).toMatchObject({ code: 2, err: expect.stringContaining(STAR) });
 });
 
-test("Administration.grant warns of a star in a string, but not in bytes", async () => {
-  const { cluster, network, administrator, emitted } = started();
+test("kv takes a star in hexadecimal literally", async () => {
+  const { kv, folder } = started();
+  const rights = `--keys ${hex(keys)} --read-hex ${hex(utf8("app/*"))}`;
+  expect(await kv(`client grant ${rights} --sign-only ${folder.in("new")}`)).toMatchObject({ code: 0 });
+});
+
+test("Administration.grant refuses a star that ends a part of a string, but not one in bytes", async () => {
+  const { cluster, network, administrator } = started();
   const { transport } = network;
   await using administration = await connectAdministration({ cluster, transport, administrators: [administrator] });
-  vi.spyOn(administration, "order").mockResolvedValue();
-  await administration.grant({ keys, write: [utf8("app/*")] });
-  await administration.grant({ keys, write: ["app/*"] });
-  expect(emitted.mock.calls).toEqual([[expect.stringContaining(STAR), "QuorateWarning"]]);
+  const order = vi.spyOn(administration, "order").mockResolvedValue();
+  await administration.grant({ keys, write: [utf8("app/*"), "dns/*.example/"] });
+  await expect(administration.grant({ keys, write: ["app/*"] })).rejects.toThrow(STAR);
+  await expect(administration.grant({ keys, read: ["users/*/mail"] })).rejects.toThrow("is no wildcard");
+  expect(order).toHaveBeenCalledOnce();
 });
 
-test("Kv.addClient warns of a star before the cluster judges the call", async () => {
-  const { cluster, network, emitted } = started();
+test("Kv.addClient refuses a star before the cluster judges the call", async () => {
+  const { cluster, network } = started();
   await using kv = await connect({ cluster, transport: network.transport });
   const added = kv.addClient({ identity: newIdentity(crypto), name: "alice/app", read: ["app/*"] });
-  await expect(added).rejects.toThrow(QuorateError);
-  expect(emitted.mock.calls).toEqual([[expect.stringContaining(STAR), "QuorateWarning"]]);
+  await expect(added).rejects.toThrow(STAR);
 });

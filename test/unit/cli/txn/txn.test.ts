@@ -14,13 +14,13 @@ const LEASE = "00000000075bcd15";
 
 describe("kv txn text input", () => {
   test.for([
-    ["put a 1\ndelete --prefix te", 1],
-    ["put a 1\r\ndelete --prefix temp/\r\n", 0],
-    ["delete a\nput b 1", 0],
-  ] as const)("warns only of a deletion that may be cut short: %j", ([text, count]) => {
-    const warnings: string[] = [];
-    readTxn(utf8(text), (warning) => warnings.push(warning));
-    expect(warnings).toHaveLength(count);
+    ["put a 1\ndelete --prefix te", true],
+    ["delete users/4", true],
+    ["put a 1\r\ndelete --prefix temp/\r\n", false],
+    ["delete a\nput b 1", false],
+  ] as const)("refuses only a deletion that may be cut short: %j", ([text, isRefused]) => {
+    if (isRefused) expect(() => read(text)).toThrow("end it with a line end");
+    else expect(read(text).success).toHaveLength(2);
   });
 
   test("parses conditions, operations and an else branch", () => {
@@ -36,7 +36,7 @@ describe("kv txn text input", () => {
       range --prefix seat/ --limit 10 --keys-only --reverse
       count --from a --to b
       delete seat/1
-      delete --prefix seat/2`);
+      delete --prefix seat/2\n`);
     expect(txn).toEqual({
       type: "txn",
       conditions: [
@@ -87,7 +87,7 @@ describe("kv txn text input", () => {
       'put a "\\x41"',
       /^line 1: a string in double quotes is not a valid JSON string/,
     ],
-    ["a value given as @FILE", "put a @file", /^line 1: @file looks like @FILE, which transactions do not support/],
+    ["a value given as @FILE", "put a @file", /^line 1: @file looks like @FILE, but transactions read no files/],
     ["--revision without a value", "get a --revision", /^line 1: --revision needs a value/],
     ["a revision that is not a number", "get a --revision x", /^line 1: "revision" must be a non-negative integer/],
     ["--limit on a get", "get a --limit 3", /^line 1: "limit" is not allowed here/],
