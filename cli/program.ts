@@ -64,11 +64,12 @@ import { withProposals } from "./terminal/party-advice.ts";
 import { oneLine } from "./terminal/text.ts";
 
 const EXIT_CODES = `Exit codes:
-  0  ok
+  0  the job is done, and the answer is yes
   1  key not found
   2  invalid usage or input
   3  no quorum or timeout
-  4  refused by the cluster: failed condition, exceeded limit or missing permission
+  4  refused by the cluster: failed condition, exceeded limit or missing permission; or a file that is not valid
+  5  kv status: the cluster serves, but an operator must act
   70 internal error in kv (KV_DEBUG=1 prints the stack trace)
 
 Global options can appear before or after the command.`;

@@ -1,7 +1,7 @@
 #!/bin/sh
 # quorate-backup FOLDER KEEP: saves a snapshot of the cluster in $KV_CLUSTER, verifies it, and keeps the newest KEEP
 # good ones (docs/operating/backup.md). Nothing is deleted unless the new one is verified and on disk, and a damaged one
-# does not count.
+# does not count. A snapshot that no quorum has confirmed fails the run, and is kept outside the rotation.
 #
 # Exit codes: those of kv; 2 for invalid arguments; 1 if another run is active, or an earlier backup is damaged.
 set -eu
@@ -48,8 +48,18 @@ case ${KV_IDENTITY:-} in *[![:space:]]*) ;; *) KV_IDENTITY=$(dirname -- "$named"
 export KV_IDENTITY KV_CLUSTER="$folder/cluster.json"
 
 name=$(date -u +%Y%m%dT%H%M%SZ).qsnap
-kv snapshot save "$new/$name" >/dev/null
-kv snapshot verify --current "$new/$name" >/dev/null
+kv snapshot save "$new/$name" >/dev/null || {
+  code=$?
+  # It may be the last provable state. Its name identifies that state, so no later run replaces it.
+  for file in "$new/$name".*.unconfirmed; do
+    [ -e "$file" ] || continue
+    kept=$folder/${file#"$new/$name".}
+    [ -e "$kept" ] || { sync "$file" && mv "$file" "$kept" && sync "$folder"; }
+    fail "$code" "no backup was made; the unconfirmed snapshot was moved to $kept, and stays until you delete it"
+  done
+  exit "$code"
+}
+kv snapshot verify "$new/$name" >/dev/null
 
 cd "$new"
 sha256sum "$name" >"$name.sha256"

@@ -3,12 +3,14 @@
  * only after the whole file has passed the checks of `kv snapshot verify`. Until then, data from fewer than W members
  * can end only one plan.
  */
+import { rename } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { StatusAnswer } from "../../client/admin/replica-status.ts";
 import { SPLIT_TEXT } from "../../client/admin/split.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { SILENCE_US } from "../../server/recovery/answer-timeout.ts";
 import { Patience } from "../../server/recovery/patience.ts";
@@ -28,17 +30,27 @@ import { offersSplit, type Plan, rootsAt } from "./plan.ts";
 import { PlanSearch, type PlanSearchOptions } from "./plan-search.ts";
 import { StatusWatch } from "./status-watch.ts";
 import { WaitLimit } from "./wait-limit.ts";
-import { Repeat, type SaveClock } from "./waiting.ts";
+import { Repeat, type SaveClock, waitFor } from "./waiting.ts";
 
 /** Twice a replica's, because a request may first need a connection, and waits behind those of other clients. */
 const FIRST_SILENCE_US = 2 * SILENCE_US;
 const SHARED_SILENCE_US_MAX = 60_000_000;
 const LAG_REPORTS = { firstMs: 60_000, pauseMsMax: Number.POSITIVE_INFINITY };
-const INCOMPLETE =
-  "warning: no quorum of replicas has confirmed that this snapshot is up to date, so acknowledged writes may be missing from it";
-const SPLIT = `warning: keep your earlier backups, because this one may have a wrong state: ${SPLIT_TEXT}`;
-const DISPUTED =
-  "warning: keep your earlier backups, because a replica has a different state, and no quorum has confirmed this one; check kv status";
+/** How often, and with what pause, a save asks for what the members should have in a moment. */
+const RETRIES = { count: 10, pauseMs: 500 };
+
+/**
+ * Why a file that W members have signed must not replace an earlier backup.
+ * - "unconfirmed": no quorum has confirmed that it has every acknowledged write.
+ * - "disputed": a member has another state, and fewer than Q have this one.
+ * - "split": the members' states are split.
+ */
+export type Doubt = "unconfirmed" | "disputed" | "split";
+
+export interface Saved {
+  readonly summary: SnapshotSummary;
+  readonly doubt: Doubt | null;
+}
 
 export interface SaveOptions extends Omit<PlanSearchOptions, "clock" | "wait" | "status">, Pick<Download, "onPhase"> {
   readonly clusterFile: ClusterFile;
@@ -55,12 +67,32 @@ type Parts = SaveOptions & PlanSearchOptions;
 type Verified = Pick<VerifiedSnapshot, "summary" | "endsView">;
 
 /**
+ * The caller must check `doubt`.
  * @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, LEVEL_UNKNOWN, MEMORY_FULL; DECODE_FAILED when the cluster
  * runs another service
  */
-export function saveSnapshot(options: SaveOptions): Promise<SnapshotSummary> {
-  const { clock = systemClock(), askStatus = async () => [], waitMs } = options;
-  return new Save({ ...options, clock, wait: new WaitLimit(waitMs), status: new StatusWatch(askStatus) }).run();
+export async function saveSnapshot(options: SaveOptions): Promise<Saved> {
+  const { clock = systemClock(), askStatus = async () => [], waitMs, path, fresh, onTrouble } = options;
+  const parts = { ...options, clock, wait: new WaitLimit(waitMs), status: new StatusWatch(askStatus) };
+  let save = new Save(parts);
+  let saved = await save.run();
+  // Only the members of the next view can confirm a state at the end of a view.
+  while (fresh && saved.doubt === "unconfirmed") {
+    const chain = await save.findNewerViews();
+    if (!chain) break;
+    // The first file stays until the second is verified, because the new view may be unable to prove any state.
+    const again = `${path}.again`;
+    save = new Save({ ...parts, chain, path: again });
+    try {
+      saved = await save.run();
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== "QUORUM_UNAVAILABLE") throw error;
+      onTrouble(`in view ${chain.newest.id}: ${error.message}`);
+      break;
+    }
+    await rename(again, path);
+  }
+  return saved.doubt === null ? saved : { ...saved, summary: { ...saved.summary, standing: "unconfirmed" } };
 }
 
 class Save {
@@ -72,42 +104,58 @@ class Save {
   /** How many donors have sent a state that may be true, but that this process cannot verify; by error code. */
   readonly #unsupported = new Map<string, number>();
 
+  #endsView = false;
+
   constructor(options: Parts) {
     this.#options = options;
     this.#draft = new Draft(options.path, options.clusterFile);
     this.#search = new PlanSearch(options);
   }
 
-  /** Warns of a split also if the save fails, as it does if no W members agree. */
-  async run(): Promise<SnapshotSummary> {
-    const { chain, fresh, status, onTrouble } = this.#options;
-    const warned = status.renew().then(() => {
-      const isSplit = status.showsSplit(chain.newest);
-      if (isSplit) onTrouble(SPLIT);
-      return isSplit;
+  /** Reports a split if the save fails, as it does if no W members agree. */
+  async run(): Promise<Saved> {
+    const { status, onTrouble } = this.#options;
+    const reported = status.renew();
+    const isSplit = async (): Promise<boolean> => {
+      await reported;
+      const view = this.#search.chain.newest;
+      return status.showsSplit(view) || offersSplit(view, this.#search.poll.offers);
+    };
+    const { summary, endsView } = await this.#save().catch(async (error: unknown) => {
+      if (await isSplit()) onTrouble(SPLIT_TEXT);
+      throw error;
     });
-    let saved: Verified | null = null;
-    try {
-      saved = await this.#save();
-      // The plan needed only W members. The others have had time to answer, and to compute their roots.
-      await this.#search.ask(0);
-      if (fresh && (saved.endsView || !this.#search.isComplete(saved.summary.instance))) onTrouble(INCOMPLETE);
-      return saved.summary;
-    } finally {
-      const warning = (await warned) ? null : this.#doubtByRoots(saved?.summary ?? null);
-      if (warning) onTrouble(warning);
+    this.#endsView = endsView;
+    const isDisputed = await this.#isDisputed(summary);
+    if (await isSplit()) return { summary, doubt: "split" };
+    if (isDisputed) return { summary, doubt: "disputed" };
+    return { summary, doubt: endsView || !this.#search.isComplete(summary.instance) ? "unconfirmed" : null };
+  }
+
+  /** Null if the members know none. If the file ends its view, they may still be collecting the link. */
+  async findNewerViews(): Promise<ViewChain | null> {
+    const { follow, clock } = this.#options;
+    for (let left = this.#endsView ? RETRIES.count : 0; ; left--) {
+      const chain = await follow();
+      if (chain.newest.id > this.#search.chain.newest.id) return chain;
+      if (left === 0) return null;
+      await waitFor(clock, RETRIES.pauseMs);
     }
   }
 
-  #doubtByRoots(saved: SnapshotSummary | null): string | null {
-    const view = this.#search.chain.newest;
-    const { offers } = this.#search.poll;
-    if (offersSplit(view, offers)) return SPLIT;
-    if (!saved) return null;
-    // While a member is down, a split can look like a single liar.
-    const roots = rootsAt(offers, saved.instance);
-    const equal = roots.filter((root) => root === saved.root).length;
-    return equal < roots.length && equal < view.quorum ? DISPUTED : null;
+  /** While a member is down, a split can look like a single liar. */
+  async #isDisputed({ instance, root }: SnapshotSummary): Promise<boolean> {
+    const { quorum } = this.#search.chain.newest;
+    for (let left = RETRIES.count; ; left--) {
+      // The plan needed only W members. The others have had time to answer, and to compute their roots.
+      await this.#search.ask(0);
+      const { offers } = this.#search.poll;
+      const roots = rootsAt(offers, instance);
+      const equal = roots.filter((each) => each === root).length;
+      if (equal === roots.length || equal >= quorum) return false;
+      if (left === 0 || equal + offers.length - roots.length < quorum) return true;
+      await waitFor(this.#options.clock, RETRIES.pauseMs);
+    }
   }
 
   async #save(): Promise<Verified> {

@@ -19,9 +19,11 @@ import { isRefusal } from "../../protocol/proofs/refusal.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { openNote } from "../../protocol/proofs/verify.ts";
 import type { Globals } from "../input/globals.ts";
+import { trustedCluster } from "../input/trust.ts";
 import { contentOf } from "../receipt/verify-files.ts";
+import { ACCEPT_FORMER } from "../snapshot/text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { printableText, timeText } from "../terminal/text.ts";
 import { openArchive, visit } from "./opened.ts";
@@ -53,21 +55,34 @@ interface Report {
   statements: number;
 }
 
-export async function checkArchive(
-  io: Io,
-  globals: Globals,
-  request: { readonly directory: string; readonly files: readonly string[]; readonly format: "simple" | "json" },
-): Promise<ExitCode> {
-  const archive = await openArchive(globals, request.directory);
+export interface CheckRequest {
+  readonly directory: string;
+  readonly files: readonly string[];
+  readonly format: "simple" | "json";
+  readonly formerView?: true;
+  readonly anyCluster?: true;
+}
+
+export async function checkArchive(io: Io, globals: Globals, request: CheckRequest): Promise<ExitCode> {
+  const archive = await openArchive(trustedCluster(globals, request.directory, request), request.directory);
   const receipts: Judged[] = [];
   for (const file of request.files) receipts.push(await readReceipt(io, archive, file));
   const line = lineOn(io);
   const report = await reportOn(archive, receipts, (instance) => {
     line.draw(() => `executing · instance ${instance} of ${archive.tail.last.instance}`);
   }).finally(() => line.erase());
-  await writeOut(io, request.format === "json" ? jsonOf(archive, report) : textOf(archive, report));
+  // An end that relies on replaced keys is a finding.
+  const isWhole = report.findings.length === 0;
+  const isFormer = isWhole && !request.formerView && report.stretches.some(({ restsOnOldKeys }) => restsOnOldKeys);
+  const code = isFormer ? EXIT.REFUSED : exitCodeOf(report);
+  await writeOut(io, request.format === "json" ? jsonOf(archive, report, code === EXIT.OK) : textOf(archive, report));
+  if (isFormer) writeErr(io, `kv: the archive begins at a snapshot that relies on replaced keys; ${ACCEPT_FORMER}\n`);
+  return code;
+}
+
+function exitCodeOf({ findings, receipts }: Report): ExitCode {
   const worst = receipts.map(({ verdict }) => verdict);
-  if (report.findings.length > 0 || worst.includes("false") || worst.includes("invalid")) return EXIT.REFUSED;
+  if (findings.length > 0 || worst.includes("false") || worst.includes("invalid")) return EXIT.REFUSED;
   return worst.includes("outside") ? EXIT.NOT_FOUND : EXIT.OK;
 }
 
@@ -129,11 +144,12 @@ function discountOldKeys(found: Judgement, { current }: Judged): Judgement {
   return { verdict: "outside", why: `${found.why}, but ${doubt}` };
 }
 
-function jsonOf(archive: Archive, report: Report): string {
+function jsonOf(archive: Archive, report: Report, valid: boolean): string {
   const { directory, tail } = archive;
   const { stretches, findings, remarks, receipts, changes, statements } = report;
   const moment = ({ instance, revision, timeMs }: Moment) => ({ instance, revision: String(revision), timeMs });
   return `${JSON.stringify({
+    valid,
     ...{ directory, cluster: hex(clusterOf(archive.crypto, tail.clusterFile).genesis), whole: findings.length === 0 },
     ...{ instance: tail.last.instance, digest: hex(tail.last.digest), view: viewsOf(archive).newest.id },
     executed: stretches.map(({ after, last }) => ({ after: moment(after), last: moment(last) })),

@@ -4,6 +4,7 @@ import { ArchiveWriter, charterIn, lackingFile, ORIGIN_FILE, rivalLink } from ".
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { type ClusterChoice, knownChain } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { CHARTER_FILE } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
@@ -12,8 +13,9 @@ import { withOrigin } from "../../server/snapshot/founding.ts";
 import { chooseCluster, chooseIdentity, type Globals } from "../input/globals.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { SnapshotCluster } from "../snapshot/cluster.ts";
+import { DOUBTS } from "../snapshot/doubted.ts";
 import { withSnapshotFile } from "../snapshot/source.ts";
-import { usageError } from "../terminal/exit.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { interruptible, wasInterrupted, whenAsked } from "../terminal/interrupt.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { oneLine } from "../terminal/text.ts";
@@ -39,7 +41,9 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
   const identity = await readIdentityFile(chooseIdentity(globals, choice));
   const waitMs = globals.timeout ?? WAIT_MS;
   const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
+  let hasNewGap = false;
   const show = (shown: Shown): void => {
+    if (shown.type === "snapshot" && shown.lostFrom !== null) hasNewGap = true;
     io.stdout.write(`${format === "json" ? JSON.stringify(shown) : oneLine(lineOf(directory, shown))}\n`);
   };
   const archive = await ArchiveWriter.open({ crypto, directory, clusterFile: choice.file, onRemark: warn });
@@ -67,6 +71,11 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
       });
     }
     show({ type: "kept", ...place() });
+    if (once && hasNewGap)
+      throw new CommandExit(
+        EXIT.REFUSED,
+        `${directory} has a new gap; run kv audit follow more often, or without --once`,
+      );
   } finally {
     // After a signal a write may be in progress, so keep the archive locked until the process exits.
     if (!wasInterrupted()) await archive.close();
@@ -134,6 +143,11 @@ function followedCluster(
     order: () => source.order(),
     offer: (member, rootsFrom) => client.offer(member, rootsFrom),
     history: (member, range) => logClient.history(member, range),
-    saveSnapshot: (path) => source.save({ path, fresh: true, waitMs, onPhase: () => {}, onTrouble: warn }),
+    async saveSnapshot(path) {
+      const { summary, doubt } = await source.save({ path, fresh: true, waitMs, onPhase: () => {}, onTrouble: warn });
+      // An old state will do, because the log continues it.
+      if (doubt === null || doubt === "unconfirmed") return summary;
+      throw new QuorateError("QUORUM_UNAVAILABLE", DOUBTS[doubt]);
+    },
   };
 }

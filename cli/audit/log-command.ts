@@ -13,7 +13,7 @@ import type { LeaseId } from "../../client/base/lease.ts";
 import { describeStatement } from "../../client/governance/review/describe.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
-import type { Globals } from "../input/globals.ts";
+import { type Globals, namedCluster } from "../input/globals.ts";
 import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -44,11 +44,12 @@ interface Who {
 }
 
 export async function printLog(io: Io, globals: Globals, request: LogRequest): Promise<ExitCode> {
-  const archive = await openArchive(globals, request.directory);
+  const archive = await openArchive(namedCluster(globals), request.directory);
   const { sinceMs, untilMs, fromRevision, toRevision } = request;
   const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
   let whole = true;
   let begun = false;
+  let isCovered = true;
   /** Administrators' statements have no revision, so the filters use that of the preceding change. */
   let revision = 0;
   await visit(archive, {
@@ -57,6 +58,8 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
       revision = executor.revision;
       const lacksSome = !begun && instance > 0 && sinceMs <= timestampMs && fromRevision <= revision;
       if (lacksSome) warn(`the archive begins after revision ${revision}, ${timeText(timestampMs)}`);
+      // The batch at `timestampMs` and the change at `revision` are in the snapshot, not in the log.
+      if (lacksSome && (sinceMs > 0 || fromRevision > 0)) isCovered = false;
       begun = true;
     },
     async batch(audited, replay) {
@@ -80,7 +83,8 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
     },
     remark: warn,
   });
-  return whole ? EXIT.OK : EXIT.REFUSED;
+  if (!whole) return EXIT.REFUSED;
+  return isCovered ? EXIT.OK : EXIT.NOT_FOUND;
 }
 
 interface Context {

@@ -2,10 +2,10 @@
 import { lstatSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Archive, logName, logNumbers, tailOf, type Visitor, walk } from "../../apps/audit/index.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import { type Globals, namedCluster } from "../input/globals.ts";
 import { inScratchSpace } from "../local/scratch-space.ts";
 import { damagedViewsText } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";
@@ -21,8 +21,7 @@ export function refuseCrashMode({ mode }: ClusterFile): void {
 }
 
 /** @throws CommandExit; QuorateError CLUSTER_MISMATCH */
-export async function openArchive(globals: Globals, directory: string): Promise<Archive> {
-  const named = namedCluster(globals);
+export async function openArchive(named: ClusterChoice | null, directory: string): Promise<Archive> {
   if (named) refuseCrashMode(named.file);
   const known = named && (await knownViews(named));
   if (known?.damaged) throw usageError(damagedViewsText(known));

@@ -10,6 +10,7 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { askerFor } from "../cluster/asker.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
+import { CommandExit, EXIT } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { progressOn } from "../terminal/progress.ts";
 import { latencyHistogram, type Phase, type PhaseResult, runPhase } from "./closed-loop.ts";
@@ -104,6 +105,8 @@ async function measure(run: BenchRun, operations: readonly Operation[], limit: F
   }
   const report = reportOf({ rounds, ...total, histogram, cpu, timelines });
   await writeOut(io, json ? `${JSON.stringify(report)}\n` : reportText(report));
+  if (total.operations === 0 && total.errors > 0)
+    throw new CommandExit(EXIT.UNAVAILABLE, "every operation has failed, so nothing was measured; check kv status");
 }
 
 /** With `-o json`, each interval is printed as soon as it ends, for programs that follow the run. */

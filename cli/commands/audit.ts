@@ -1,10 +1,12 @@
 /** `kv audit follow|check|log`: the certified log, kept outside the cluster (docs/operating/audit.md). */
+
 import { Command, InvalidArgumentError, Option } from "commander";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isName } from "../../protocol/governance/names.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
+import { anyClusterOption } from "../input/trust.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import type { Io } from "../terminal/io.ts";
 
@@ -12,8 +14,7 @@ const EVERY_MS = 1_000;
 const FOLDER = "directory written by kv audit follow";
 const TRUST =
   "The command works offline, but needs free space for the state in the archive directory or, failing that, in $TMPDIR. With\n" +
-  "--cluster (or $KV_CLUSTER), the archive must belong to that cluster and match the views in CLUSTER.views. Otherwise the\n" +
-  "command trusts the cluster file in the archive.";
+  "--cluster (or $KV_CLUSTER), the archive must belong to that cluster and match the views in CLUSTER.views.";
 
 export function auditCommand(io: Io, end: (code: number) => void): Command {
   return new Command("audit")
@@ -46,7 +47,8 @@ function followCommand(io: Io): Command {
           "instances of the log, but only about 10 seconds of it while they are freeing disk space. If the log is no longer available,\n" +
           "the archive records a gap and continues from a snapshot. If the cluster proves a history that differs from the archive's, the\n" +
           "exit code is 4 (OTHER_HISTORY).\n" +
-          "--timeout limits how long --once waits without progress (default: 1m). Before recording a gap, the command waits up to half of\n" +
+          "--timeout limits how long --once waits without progress (default: 1m). After a new gap, --once exits with 4.\n" +
+          "Before recording a gap, the command waits up to half of\n" +
           "that time for unresponsive replicas.",
         json:
           'one line for each event: {"type":"following" or "kept","instance":120,"digest"}, {"type":"view","view":1}, ' +
@@ -68,26 +70,36 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
     .description("verify and replay an archive, and check receipts against it")
     .argument("<dir>", FOLDER)
     .argument("[receipts...]", "files written by kv receipt or --receipt, or saved mirror responses")
+    .option("--former-view", "accept an archive whose first snapshot relies on replica keys that have been replaced")
+    .addOption(anyClusterOption("archive"))
     .addHelpText(
       "after",
       helpTail({
         notes:
           "The exit code is 4 if there is a gap, corruption, a missing file, a contradiction, or a false or invalid receipt. It is 1 if\n" +
-          "the only problem is a receipt that the archive does not cover.\n" +
+          "the only problem is a receipt that the archive does not cover. Without --former-view, it is also 4 if the first snapshot\n" +
+          "relies on replaced keys.\n" +
           `${TRUST}`,
         json:
-          '{"directory","cluster","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
+          '{"valid":true,"directory","cluster","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
           '"revision":"40","timeMs"}}],"changes":40,"statements":2,"findings":[{"type":"gap","text","from":41,"to":90}],"remarks":[],' +
-          '"receipts":[{"file","kind":"keys","verdict":"true","why":null}]}; cluster is the genesis digest; verdict is true, false, outside or invalid',
+          '"receipts":[{"file","kind":"keys","verdict":"true","why":null}]}; valid is true if the exit code is 0; cluster is the genesis digest; verdict is true, false, outside or invalid',
         examples: ["kv audit check archive --cluster cluster.json", "kv audit check archive greeting.receipt -o json"],
       }),
     )
-    .action(async (directory: string, files: string[], _options: object, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
-      const { checkArchive } = await import("../audit/check-command.ts");
-      end(await checkArchive(io, globals, { directory, files, format }));
-    });
+    .action(
+      async (
+        directory: string,
+        files: string[],
+        options: { formerView?: true; anyCluster?: true },
+        command: Command,
+      ) => {
+        const globals = globalsOf(command);
+        const format = requireFormat(globals, ["simple", "json"]);
+        const { checkArchive } = await import("../audit/check-command.ts");
+        end(await checkArchive(io, globals, { ...options, directory, files, format }));
+      },
+    );
 }
 
 interface LogOptions extends ArgumentForm {
@@ -120,8 +132,9 @@ function logCommand(io: Io, end: (code: number) => void): Command {
         notes:
           "Each line shows the revision, time, writer, put or delete, key and value, oldest first. Changes in one transaction share a\n" +
           "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +
-          "party added or revoked. Gaps and corruption are reported on stderr, and the exit code is then 4.\n" +
-          `${TRUST}`,
+          "party added or revoked. Gaps and corruption are reported on stderr, and the exit code is then 4. It is 1 if --since or\n" +
+          "--from-revision asks for changes from before the archive's beginning.\n" +
+          `${TRUST} Otherwise the\ncommand trusts the cluster file in the archive.`,
         json:
           'one line each: a change as kv watch prints it, with "timeMs", "writer" (null if a lease ended) and "writerName" if it has one; ' +
           'or {"type":"statement","statement":"grant","title","fields":[{"label","value"}],"refusal":null,"signers":[{"key","name"}],"sender":{"key","name"},' +

@@ -70,7 +70,8 @@ export function benchCommand(io: Io): Command {
           "The command writes keys starting at bench/00000000 and does not delete them. Throughput is the median of the rounds; latency\n" +
           "and CPU are measured over all rounds. CPU time is available for replicas on this machine and for those with /metrics.\n" +
           "Errors are counted and do not stop the measurement; the client continues after 50 ms. --timeout limits each operation\n" +
-          "(default: 30s). --timeline shows for each interval: responses, errors, 99th percentile, and the longest time without a\n" +
+          "(default: 30s). If every operation fails, the exit code is 3.\n" +
+          "--timeline shows for each interval: responses, errors, 99th percentile, and the longest time without a\n" +
           "response. It also shows when a replica stops responding, responds again, or reports a new leader.",
         json:
           'one line per round, then a summary line {"opsPerSecond","latencyMs":{"mean","p50","p95","p99","max"},"errors",' +

@@ -17,7 +17,6 @@ import {
   type Globals,
   globalsOf,
   helpTail,
-  namedCluster,
   requireFormat,
 } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
@@ -25,6 +24,7 @@ import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { type Protection, withoutOption } from "../input/protections.ts";
+import { anyClusterOption, trustedCluster } from "../input/trust.ts";
 import { chooseReplicaId } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -55,6 +55,8 @@ const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 interface InitCommandOptions extends InitOptions {
   readonly unproven?: true;
   readonly without?: readonly Protection[];
+  readonly formerView?: true;
+  readonly anyCluster?: true;
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
@@ -154,6 +156,11 @@ export function initCommand(io: Io): Command {
     .option("--from-snapshot <file>", "restore the data from a file written by kv snapshot save or salvage")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
     .addOption(withoutOption())
+    .option(
+      "--former-view",
+      "with --from-snapshot: accept a file whose proof relies on keys that have since been replaced",
+    )
+    .addOption(anyClusterOption("snapshot"))
     .option("--join", "create the files for a new replica of the cluster in --cluster; then add it with kv view add")
     .addOption(
       new Option(
@@ -231,13 +238,14 @@ export function initCommand(io: Io): Command {
 
 /** @throws CommandExit (usage) */
 function refuseMixed(options: InitCommandOptions, command: Command): void {
-  const { join, rotateKey, id, replaces, unproven, fromSnapshot } = options;
+  const { join, rotateKey, id, replaces, unproven, formerView, anyCluster, fromSnapshot } = options;
   if (join && rotateKey !== undefined) throw usageError("--join and --rotate-key cannot be used together");
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
   if (replaces !== undefined && !join) throw usageError("--replaces can be used only with --join");
-  if (unproven && fromSnapshot === undefined) throw usageError("--unproven can be used only with --from-snapshot");
   if (options.without && fromSnapshot === undefined)
     throw usageError("--without can be used only with --from-snapshot");
+  if ((unproven || formerView || anyCluster) && fromSnapshot === undefined)
+    throw usageError("--unproven, --former-view and --any-cluster can be used only with --from-snapshot");
   if (options.mirrored && rotateKey !== undefined)
     throw usageError("--mirrored and --rotate-key cannot be used together");
   if (!join && rotateKey === undefined) return;
@@ -301,9 +309,7 @@ async function restoreCluster(
   const { foundable } = await import("../snapshot/foundable.ts");
   const { restoredSettings } = await import("../snapshot/restored-settings.ts");
   const { warningsText } = await import("../snapshot/text.ts");
-  // A snapshot signed with since-replaced keys causes only a warning, so that existing scripts keep working.
-  const accepted = { unproven: options.unproven, formerView: true } as const;
-  const old = await foundable(io, { file, path, old: namedCluster(globalsOf(command)) }, accepted);
+  const old = await foundable(io, { file, path, old: trustedCluster(globalsOf(command), file, options) }, options);
   const { clusterFile, standing, instance, root, sha256, level } = old.summary;
   const kind = standing === "unproven" ? "an unproven" : "a valid";
   writeErr(io, `kv: ${file} is ${kind} snapshot of cluster id ${clusterFile.clusterId} at instance ${instance}\n`);

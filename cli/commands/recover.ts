@@ -21,7 +21,7 @@ export function recoverCommand(io: Io): Command {
       "the replica's node.yaml (default: none if QUORATE_ variables configure the replica, else the one next to the cluster file)",
     )
     .option("--yes", "do not ask for confirmation")
-    .option("--force", "with --yes: continue even if the other replicas do not form a quorum")
+    .option("--force", "continue even if the other replicas are split, or are not known to form a quorum")
     .option("--wait", "wait until the replica has been restarted and is voting again")
     .addHelpText(
       "after",
@@ -30,7 +30,7 @@ export function recoverCommand(io: Io): Command {
           "Stop the replica first. The command moves its journal, state and staging to aside/recover-N in its data directory, and deletes\n" +
           "nothing. At its next start, kv-server fetches the state and the log from the other replicas and verifies them. Recover only\n" +
           "one replica at a time: until it votes again, it counts as one of the f faulty ones. The command first checks that the other\n" +
-          "replicas form a quorum. With --yes it fails if they do not (exit code 3), and only warns if they do not respond.\n" +
+          "replicas form a quorum. If they do not, do not respond, or are split, it changes nothing and exits with 3.\n" +
           "--wait has no time limit unless --timeout is given (then exit code 3).",
         json: '{"replica":3,"dataDir","aside":"…/aside/recover-1","moved":["journal","state"]}',
         examples: [

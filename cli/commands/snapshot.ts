@@ -2,13 +2,14 @@
  * `kv snapshot save|verify|salvage|dump`: one file with the state of a cluster and its proof
  * (docs/internals/snapshot-format.md).
  */
-import { Command } from "commander";
-import type { SavePhase } from "../../apps/backup/index.ts";
+import { Command, Option } from "commander";
+import type { Saved, SavePhase } from "../../apps/backup/index.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
-import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import { chooseCluster, chooseIdentity, globalsOf, helpTail, namedCluster, requireFormat } from "../input/globals.ts";
+import { anyClusterOption, trustedCluster } from "../input/trust.ts";
 import { deliver, destinationAt } from "../snapshot/destination.ts";
+import { DOUBTS, keepDoubted } from "../snapshot/doubted.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
@@ -40,16 +41,17 @@ function saveCommand(io: Io): Command {
   return new Command("save")
     .description("save a snapshot of the running cluster, without interrupting it")
     .argument("<file>", "file to write (replaced after the new one is verified), a pipe or a device, or - for stdout")
-    .option("--stale", "accept a checkpoint that is older than this command; this is faster")
+    .option("--stale", "accept a snapshot that may lack acknowledged writes; this is faster, and needs no quorum")
     .addHelpText(
       "after",
       helpTail({
         notes:
           "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
-          "acknowledged before the command started; if no quorum of replicas confirms that, the command warns. It also warns if\n" +
-          "the replicas' states are split. It needs a client key that can read every key. --timeout limits how long it waits for\n" +
-          "checkpoints. The default is 2m without a working quorum, and with one 10m plus 3s for each MB of the state.",
-        json: JSON_FORM,
+          "acknowledged before the command started. If no quorum of replicas confirms that, or their states differ, the exit code is 3:\n" +
+          "FILE stays as it is, and the snapshot is kept as FILE.INSTANCE-ROOT.unconfirmed. A pipe then gets nothing. The command needs\n" +
+          "a client key that can read every key. --timeout limits how long it waits for checkpoints. The default is 2m without a working\n" +
+          "quorum, and with one 10m plus 3s for each MB of the state.",
+        json: `${JSON_FORM}; standing is unconfirmed if no quorum has confirmed the state; file is where it was written`,
         examples: [
           "kv snapshot save backup.qsnap",
           "kv snapshot save backup.qsnap -o json --timeout 10m",
@@ -67,24 +69,34 @@ function saveCommand(io: Io): Command {
       const cluster = await SnapshotCluster.open({ io, globals, choice, identity, chain: await knownChain(choice) });
       await cluster.follow();
       const line = lineOn(io);
-      try {
-        const save = (file: string): Promise<SnapshotSummary> =>
-          cluster.save({
-            path: file,
-            fresh: options.stale !== true,
-            waitMs: globals.timeout,
-            onPhase: (phase) => line.draw(() => phaseText(phase)),
-            onTrouble(text) {
-              line.erase();
-              writeErr(io, `kv: ${oneLine(text)}\n`);
-            },
-          });
-        const summary = await deliver(io, destination, save);
+      const { sizeText, snapshotJson } = await import("../snapshot/text.ts");
+      const jsonOf = (file: string, { summary }: Saved): string =>
+        `${JSON.stringify(snapshotJson(file, summary, { chain: summary.chain }))}\n`;
+      const save = async (file: string): Promise<Saved> => {
+        const saved = await cluster.save({
+          path: file,
+          fresh: options.stale !== true,
+          waitMs: globals.timeout,
+          onPhase: (phase) => line.draw(() => phaseText(phase)),
+          onTrouble(text) {
+            line.erase();
+            writeErr(io, `kv: ${oneLine(text)}\n`);
+          },
+        });
         line.erase();
-        const { sizeText, snapshotJson, warningsText } = await import("../snapshot/text.ts");
-        const json = `${JSON.stringify(snapshotJson(path, summary, { chain: summary.chain }))}\n`;
-        const said = format === "json" ? json : `saved ${path}: ${sizeText(summary)}\n`;
-        writeErr(io, warningsText(path, summary, null));
+        const { summary, doubt } = saved;
+        if (doubt === null || (doubt === "unconfirmed" && options.stale)) return saved;
+        const kept = await keepDoubted(file, destination, summary);
+        if (kept !== null && format === "json") await writeOut(io, jsonOf(kept, saved));
+        const where =
+          kept === null
+            ? "nothing was written (save to a file to keep the snapshot)"
+            : `${path} was not written, and the snapshot is in ${kept}`;
+        throw new CommandExit(EXIT.UNAVAILABLE, `${where}: ${DOUBTS[doubt]}`);
+      };
+      try {
+        const saved = await deliver(io, destination, save);
+        const said = format === "json" ? jsonOf(path, saved) : `saved ${path}: ${sizeText(saved.summary)}\n`;
         if (destination.type === "stdout") writeErr(io, said);
         else await writeOut(io, said);
       } finally {
@@ -97,40 +109,45 @@ function verifyCommand(io: Io): Command {
   return new Command("verify")
     .description("verify the contents and signatures of a snapshot file")
     .argument("<file>", "file that kv snapshot save or salvage wrote, a pipe, or - for stdin")
-    .option("--current", "reject a snapshot whose proof relies on replica keys that have been replaced (exit code 4)")
+    .option("--former-view", "accept a snapshot whose proof relies on replica keys that have been replaced")
+    .addOption(
+      new Option("--current", "reject such a snapshot; this is the default").conflicts(["formerView", "anyCluster"]),
+    )
+    .addOption(anyClusterOption("snapshot"))
     .addHelpText(
       "after",
       helpTail({
         notes:
           "The command recomputes the whole state and checks the signatures of f+1 replicas. The exit code is 2 if the file is invalid,\n" +
-          "and 4 if it is unproven (signed by only one replica). With --cluster (or $KV_CLUSTER) the snapshot must belong to that\n" +
-          "cluster, and match the views in CLUSTER.views, which kv view show updates. Otherwise the command trusts the cluster file\n" +
-          "inside the snapshot, so compare the fingerprint that it prints. It needs free space next to the file, or in $TMPDIR.",
-        json: `${JSON_FORM}; ${JSON_NOTES}`,
+          "and 4 if it is unproven (signed by only one replica) or relies on replaced keys. The snapshot must belong to the cluster in\n" +
+          "--cluster (or $KV_CLUSTER), and match the views in CLUSTER.views, which kv view show updates. With --any-cluster, compare\n" +
+          "the fingerprint that the command prints. It needs free space next to the file, or in $TMPDIR.",
+        json: `${JSON_FORM}, and "valid", which is true if the exit code is 0; ${JSON_NOTES}`,
         examples: [
           "kv snapshot verify backup.qsnap --cluster cluster.json",
-          "kv snapshot verify backup.qsnap --cluster cluster.json --current",
-          "kv snapshot verify backup.qsnap -o json",
+          "kv snapshot verify backup.qsnap --cluster cluster.json --former-view",
+          "kv snapshot verify backup.qsnap --any-cluster -o json",
         ],
       }),
     )
-    .action(async (path: string, options: { current?: true }, command: Command) => {
+    .action(async (path: string, options: { formerView?: true; anyCluster?: true }, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
       const { knownViews, withVerified } = await import("../snapshot/verified.ts");
       const text = await import("../snapshot/text.ts");
-      const choice = namedCluster(globals);
+      const choice = trustedCluster(globals, path, options);
       const known = choice && (await knownViews(choice));
-      if (options.current && !known) throw usageError("--current needs the views of the cluster; add --cluster FILE");
-      if (options.current && known?.damaged) throw usageError(text.damagedViewsText(known));
+      if (known?.damaged) throw usageError(text.damagedViewsText(known));
       const summary = await withVerified(io, { file: path, known }, (snapshot) => snapshot.summary);
-      const json = `${JSON.stringify(text.snapshotJson(path, summary, known))}\n`;
-      await writeOut(io, format === "json" ? json : text.verifiedText(path, summary, known));
-      const doubt = text.doubtAbout(path, summary);
-      if (doubt !== null && (options.current || summary.standing === "unproven")) {
-        throw new CommandExit(EXIT.REFUSED, doubt);
-      }
-      writeErr(io, text.warningsText(path, summary, known));
+      const isFormer = summary.standing === "former";
+      const valid = summary.standing === "current" || (isFormer && options.formerView === true);
+      const json = `${JSON.stringify({ valid, ...text.snapshotJson(path, summary, known) })}\n`;
+      await writeOut(io, format === "json" ? json : text.verifiedText(path, summary, { known, valid }));
+      if (valid) return;
+      throw new CommandExit(
+        EXIT.REFUSED,
+        `${text.doubtAbout(path, summary)}${isFormer ? `; ${text.ACCEPT_FORMER}` : ""}`,
+      );
     });
 }
 
@@ -144,9 +161,9 @@ function salvageCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "Without --base the file is unproven: the others must trust this replica for every value and grant. The same applies if the log\n" +
-          "does not reach back to the base, or the view has changed since; the command says so. No file proves that the newest writes are\n" +
-          "in it. The command needs free space next to the file, up to three times the size of the data directory. If the execution of a\n" +
+          "Without --base the file is unproven: the others must trust this replica for every value and grant. If the log does not reach\n" +
+          "back to the base, or the view has changed since, --base fails with exit code 4. No file proves that the newest writes are in it.\n" +
+          "The command needs free space next to the file, up to three times the size of the data directory. If the execution of a\n" +
           "batch throws, the file ends before that batch, and the command says so.",
         json:
           'the fields of kv snapshot verify, and {"replica":3,"base":1100,"leftOut":1,"remarks":[]}; base is the last instance of ' +

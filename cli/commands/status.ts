@@ -6,12 +6,14 @@ import { Command, Option } from "commander";
 import { judge } from "../../client/admin/judge.ts";
 import type { Asker } from "../../client/admin/network.ts";
 import { explainStop, missingQuorum } from "../../client/admin/serving.ts";
+import { showsSplit } from "../../client/admin/split.ts";
 import { type ClusterChoice, knownAddresses, knownView, newestFile } from "../../client/files/known-cluster.ts";
 import { fileExists } from "../../client/files/variable-files.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { followViews, orders } from "../cluster/follow.ts";
+import { credibleExecuted, listAbsences, listFaults } from "../cluster/health.ts";
 import type { Probed } from "../cluster/probe-answers.ts";
 import { networkOf } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
@@ -35,10 +37,25 @@ const PROBE_PAUSE_MS = 5_000;
 const REDRAW = "\x1b[H\x1b[J";
 
 interface StatusOptions {
+  readonly check?: true;
   readonly wait?: number;
   readonly watch?: true;
   readonly interval?: number;
   readonly count?: number;
+}
+
+const HEALTH_EXITS = {
+  ok: EXIT.OK,
+  unavailable: EXIT.UNAVAILABLE,
+  unknown: EXIT.REFUSED,
+  attention: EXIT.ATTENTION,
+} as const;
+
+interface Outcome {
+  readonly health: keyof typeof HEALTH_EXITS;
+  /** Why the health is not "ok". */
+  readonly problems: readonly string[];
+  readonly remark?: string;
 }
 
 interface Asking {
@@ -51,9 +68,14 @@ interface Asking {
 export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
   return new Command("status")
     .description("show the status that each replica reports")
+    .addOption(
+      new Option("--check", "succeed only if all members vote without lag, and no alarm needs action").conflicts(
+        "watch",
+      ),
+    )
     .option(
       "--wait <duration>",
-      "first wait up to this long for the cluster file and a quorum: 30s, 2m",
+      "first wait up to this long for the cluster file and a quorum, or until --check succeeds: 30s, 2m",
       parseDurationMs,
     )
     .option(
@@ -70,15 +92,17 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       "after",
       helpTail({
         notes:
-          "Exit code 3 if the cluster cannot order writes (with --watch: at the last report; 0 after Ctrl-C). If the reports do not show\n" +
-          "a voting quorum, the command confirms this with a no-op request. Exit code 4 if the replicas refuse to report. --timeout\n" +
-          "limits the wait for each replica (default: 2s).\n" +
+          "Exit code 3 if the cluster cannot order writes, or is split. If the reports do not show a voting quorum, the command confirms\n" +
+          "this with a no-op request. Exit code 4 if the replicas refuse to report. Exit code 5 if the cluster serves, but a member is\n" +
+          "accused or an alarm needs action; with --check also if a member does not vote, or lags. LEVEL_LOW, TIME_AHEAD and the alarms\n" +
+          "of a self-repair need none. With --watch, the last report counts, and Ctrl-C gives 0. --timeout limits the wait for each\n" +
+          "replica (default: 2s).\n" +
           "LAG is the number of instances by which a replica trails the most advanced one. NAME appears if members have names and a\n" +
           "quorum confirms them. -o table adds CHECKPOINT (the latest one; + while another is in progress), LOG (instances retained),\n" +
           "DISK (size of the data directory) and WATCHES (client watches).\n" +
-          "STATE is ACCUSED if f+1 replicas saw the member lie, or it gave a wrong answer to one of this command's own reads. The exit\n" +
-          "code does not change. A dispute between two members accuses neither. A warning says if those reads were incomplete.\n" +
-          "A line that begins with SPLIT says that the replicas' states differ, and no quorum agrees. The exit code does not change.\n" +
+          "STATE is ACCUSED if f+1 replicas saw the member lie, or it gave a wrong answer to one of this command's own reads.\n" +
+          "A dispute between two members accuses neither. A warning says if those reads were incomplete.\n" +
+          "A line that begins with SPLIT says that the replicas' states differ, and no quorum agrees.\n" +
           "Lines below the table show the replicas' versions and commits, alarms, recovery progress, how much history is retained\n" +
           "(level 2 and above), the shortest and longest round trip between replicas (all of them with -o table), and which replicas\n" +
           "keep the tree of each mirrored prefix. Without --watch, pending proposals are listed if your key can read them.\n" +
@@ -94,6 +118,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           'trips add "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +
           '"verdicts" lists {"verdict":"proven" or "observed","replica":2,"kinds":["vote"],"witnesses":[0,1],"lastMs"} for each accused\n' +
           'member, and {"verdict":"disputed","replica":2,"leader":0,"witnesses":[1,3],"lastMs"} for each dispute.\n' +
+          '"health" is "ok", "unavailable", "unknown" or "attention", for the exit codes 0, 3, 4 and 5, and "problems" lists the reasons;\n' +
+          "with --watch, only the last report of --count has them.\n" +
           '"split":true appears with the line SPLIT.\n' +
           '"answerCheck" is {"state":"complete" or "skipped"}, or {"state":"incomplete","unchecked":[2],"reason"}.\n' +
           'Readable proposals add "proposals":[{"id","title","approvals":1,"needed":3}]. --watch prints one line per report',
@@ -101,6 +127,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "kv status",
           "kv status -o table",
           "kv status --wait 30s",
+          "kv status --check --wait 10m",
           "kv status --watch",
           "kv status --watch --count 10 --interval 500ms -o json",
         ],
@@ -139,7 +166,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const findLiars = remembering((seen) => probeAnswers(globals, io, choice, { seen, timeoutMs }));
       const first = await fetchStatus(known, asking);
       const { editedLines } = await import("../cluster/edited-file.ts");
-      for (const line of await editedLines(choice, first.replicas, asking)) writeErr(io, `kv: ${line}\n`);
+      const edited = await editedLines(choice, first.replicas, asking);
+      for (const line of edited) writeErr(io, `kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
       const file = await newestFile(choice);
       const unlimited = first.replicas.filter(({ status }) => status?.usage?.some((u) => !u.party && u.quota === null));
@@ -152,21 +180,39 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         const verdicts = judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() });
         return { ...seen, verdicts, answerCheck };
       };
-      if (!options.watch) {
-        const seen = await judged(file, isDeepStrictEqual(file, known) ? first : fetchStatus(file, asking));
-        const invocation = { io, format, cluster: choice, globals: { ...globals, timeout: timeoutMs } };
-        const asks = seen.needsProposals && missingQuorum(seen.replicas, seen) === null;
-        const cluster = { ...seen, proposals: asks ? await openProposals(invocation, timeoutMs) : undefined };
-        await writeOut(
-          io,
-          format === "json" ? statusJson(cluster) : statusTable(cluster, { wide: format === "table" }),
-        );
-        end(await verdictOn(io, cluster, serves));
+      const fetchNewest = async () => await fetchStatus(await newestFile(choice), asking);
+      const next = () => newestFile(choice).then((newest) => judged(newest, fetchStatus(newest, asking)));
+      const assess = async (cluster: ClusterStatus): Promise<Outcome> => {
+        const needs = [
+          ...listFaults(cluster),
+          ...(edited.length > 0 ? ["a cluster file was edited"] : []),
+          ...(options.check ? await findAbsences(cluster, fetchNewest) : []),
+        ];
+        return await outcomeOf(cluster, needs, serves);
+      };
+      if (options.watch) {
+        const last = await watch(io, { next, assess, format, ...options });
+        if (last) end(conclude(io, last));
         return;
       }
-      const next = () => newestFile(choice).then((newest) => judged(newest, fetchStatus(newest, asking)));
-      const last = await watch(io, { next, format, ...options });
-      if (last) end(await verdictOn(io, last, serves));
+      let seen = await judged(file, isDeepStrictEqual(file, known) ? first : fetchStatus(file, asking));
+      let outcome = await assess(seen);
+      while (options.check && outcome.health !== "ok" && performance.now() < waitEndMs) {
+        await pause(WAIT_PAUSE_MS);
+        if (await isOutdated(seen, choice)) await followViews(globals, io, choice);
+        seen = await next();
+        outcome = await assess(seen);
+      }
+      const invocation = { io, format, cluster: choice, globals: { ...globals, timeout: timeoutMs } };
+      const asks = seen.needsProposals && missingQuorum(seen.replicas, seen) === null;
+      const cluster = { ...seen, proposals: asks ? await openProposals(invocation, timeoutMs) : undefined };
+      await writeOut(
+        io,
+        format === "json"
+          ? statusJson(withOutcome(cluster, outcome))
+          : statusTable(cluster, { wide: format === "table" }),
+      );
+      end(conclude(io, outcome));
     });
 }
 
@@ -231,39 +277,68 @@ function remembering(
   };
 }
 
-/** Reports can be missing or stale, so if they show no quorum, test the cluster with a real request. */
-async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<boolean>): Promise<ExitCode> {
+/** During writes the reports always differ a little, so a member lags only if it is still behind a moment later. */
+async function findAbsences(seen: ClusterStatus, fetchAgain: () => Promise<ClusterStatus>): Promise<string[]> {
+  const reached = credibleExecuted(seen);
+  const absences = listAbsences(seen, reached);
+  if (absences.length === 0 || listAbsences(seen, 0).length > 0) return absences;
+  await pause(WAIT_PAUSE_MS);
+  return listAbsences(await fetchAgain(), reached);
+}
+
+/**
+ * Reports can be missing or stale, so if they show no quorum, test the cluster with a real request. `needs` is what an
+ * operator must attend to even if the cluster serves.
+ */
+async function outcomeOf(
+  cluster: ClusterStatus,
+  needs: readonly string[],
+  serves: () => Promise<boolean>,
+): Promise<Outcome> {
   const { replicas, reachable, quorum, n } = cluster;
+  // A split cluster may still order a no-op, whose result does not depend on the state.
+  if (showsSplit(replicas, cluster)) return { health: "unavailable", problems: ["no quorum: the cluster is split"] };
+  const serving: Outcome = { health: needs.length === 0 ? "ok" : "attention", problems: needs };
   const missing = missingQuorum(replicas, cluster);
-  if (missing === null) return EXIT.OK;
+  if (missing === null) return serving;
   const answer = `only ${reachable} of ${n} replicas report their status`;
   if (await serves()) {
     // The table warns only of members that report, and there may be none.
     const unchecked = cluster.answerCheck?.state === "incomplete" ? "; could not check for wrong answers" : "";
-    if (reachable < quorum) writeErr(io, `kv: the cluster is serving requests, but ${answer}${unchecked}\n`);
-    return EXIT.OK;
+    if (reachable >= quorum) return serving;
+    return { ...serving, remark: `the cluster is serving requests, but ${answer}${unchecked}` };
   }
   const refusing = replicas.filter(({ refuses }) => refuses).length;
   if (reachable < quorum && reachable + refusing >= quorum) {
     const why = "the others reject this key, which has no grant or was revoked";
-    writeErr(
-      io,
-      `kv: cannot tell whether the cluster is serving requests: ${answer}; ${why}; specify an authorized key with --identity\n`,
-    );
-    return EXIT.REFUSED;
+    const problem = `cannot tell whether the cluster is serving requests: ${answer}; ${why}; specify an authorized key with --identity`;
+    return { health: "unknown", problems: [problem] };
   }
-  writeErr(io, `kv: no quorum: ${missing}\n`);
   const stop = explainStop(replicas, cluster);
-  if (stop !== null) writeErr(io, `kv: ${stop}\n`);
-  return EXIT.UNAVAILABLE;
+  return { health: "unavailable", problems: [`no quorum: ${missing}`, ...(stop === null ? [] : [stop])] };
 }
 
-/** Returns the last status after `count` reports; null if interrupted. */
+function withOutcome(cluster: ClusterStatus, { health, problems }: Outcome): ClusterStatus & Outcome {
+  return { ...cluster, health, problems };
+}
+
+function conclude(io: Io, { health, problems, remark }: Outcome): ExitCode {
+  if (remark !== undefined) writeErr(io, `kv: ${remark}\n`);
+  const lines = health === "attention" ? [`the cluster serves, but ${problems.join("; ")}`] : problems;
+  for (const line of lines) writeErr(io, `kv: ${line}\n`);
+  return HEALTH_EXITS[health];
+}
+
+/** Returns the outcome of the last of `count` reports; null if interrupted. */
 async function watch(
   io: Io,
-  options: StatusOptions & { next: () => Promise<ClusterStatus>; format: Format },
-): Promise<ClusterStatus | null> {
-  const { next, format, interval = INTERVAL_MS, count = Number.POSITIVE_INFINITY } = options;
+  options: StatusOptions & {
+    next: () => Promise<ClusterStatus>;
+    assess: (cluster: ClusterStatus) => Promise<Outcome>;
+    format: Format;
+  },
+): Promise<Outcome | null> {
+  const { next, assess, format, interval = INTERVAL_MS, count = Number.POSITIVE_INFINITY } = options;
   if (interval < INTERVAL_MS_MIN) throw usageError(`--interval must be at least ${INTERVAL_MS_MIN}ms`);
   const stop = new AbortController();
   const onSignal = (): void => stop.abort();
@@ -273,9 +348,10 @@ async function watch(
     for (let seen = 1; ; seen++) {
       const cluster = await Promise.race([next(), interrupted]);
       if (!cluster) return null;
+      const outcome = seen >= count ? await assess(cluster) : null;
       if (io.stdout.isTTY && format !== "json") io.stdout.write(REDRAW);
-      await writeOut(io, shown(io, cluster, format));
-      if (seen >= count) return cluster;
+      await writeOut(io, shown(io, outcome ? withOutcome(cluster, outcome) : cluster, format));
+      if (outcome) return outcome;
       await pause(interval, null, { signal: stop.signal }).catch(() => {});
       if (stop.signal.aborted) return null;
     }

@@ -5,6 +5,7 @@ import { createInterface } from "node:readline/promises";
 import { setTimeout as pause } from "node:timers/promises";
 import { type AdminAddress, askerOf } from "../../client/admin/admin-port.ts";
 import { askReplica } from "../../client/admin/replica-status.ts";
+import { showsSplit } from "../../client/admin/split.ts";
 import { type ClusterChoice, knownChain } from "../../client/files/known-cluster.ts";
 import { describesReplica } from "../../protocol/config/setting-variables.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
@@ -54,7 +55,9 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
     throw usageError(`${config.dataDir} contains no data; start the replica, and it will fetch everything: ${start}`);
   }
   const shortage = await shortageWithout(config, chain);
-  if (shortage) warnOrRefuse(io, shortage, options);
+  if (shortage && !options.force)
+    throw new CommandExit(EXIT.UNAVAILABLE, `${shortage.text}; ${shortage.remedy}, or add --force`);
+  if (shortage) writeErr(io, `kv: warning: ${shortage.text}\n`);
   warnOfLinks(io, config.dataDir);
   await confirm(io, config, { yes: options.yes === true, short: shortage !== null });
   // The replica may have been started while the user was reading the question.
@@ -117,11 +120,9 @@ async function refuseRunning(config: ServerConfig, admin: AdminAddress): Promise
   await refuseLocked(config.dataDir);
 }
 
-/** A warning that the cluster may lack a quorum while this replica recovers. */
+/** Why the others may be unable to serve, or to supply the right state, while this replica recovers. */
 interface Shortage {
   readonly text: string;
-  /** False if members that did not respond could complete the quorum: older releases report only on the admin port. */
-  readonly certain: boolean;
   readonly remedy: string;
 }
 
@@ -134,14 +135,18 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   const newest = Math.max(...answers.map(({ status }) => status?.view ?? 0));
   if (newest > view) {
     const text = `the other replicas are in view ${newest}, but the newest locally known view is ${view}, so kv cannot check whether they form a quorum without replica ${config.replica}`;
-    return { text, certain: true, remedy: "specify a cluster file that has its .views file next to it (--cluster)" };
+    return { text, remedy: "specify a cluster file that has its .views file next to it (--cluster)" };
+  }
+  if (showsSplit(answers, chain.newest)) {
+    const text = `the cluster is split, so replica ${config.replica} could fetch a wrong state`;
+    return { text, remedy: 'see "Recover from a split" in docs/operating/recovery.md' };
   }
   const idle = answers.filter(({ status }) => status?.state !== VOTING);
   const voting = answers.length - idle.length;
   if (voting >= reachable) return null;
   if (voting >= quorum) {
     const text = `without replica ${config.replica}, ${voting} replicas are voting and a leader change needs ${reachable}, so writes stall if the leader fails`;
-    return { text, certain: false, remedy: "start them first" };
+    return { text, remedy: "start them first" };
   }
   const unheard = idle.filter(({ status }) => status === null).length;
   const certain = voting + unheard < quorum;
@@ -153,13 +158,7 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   );
   const list = said.length === 0 ? "" : ` (${printableText(said.join(", "))})`;
   const text = `${claim} without replica ${config.replica}: ${voting} of ${others.length} are voting, ${quorum} are needed${list}`;
-  return { text, certain, remedy: "start them first" };
-}
-
-/** With --yes there is no prompt, so a confirmed lack of quorum requires --force. @throws CommandExit */
-function warnOrRefuse(io: Io, { text, certain, remedy }: Shortage, { yes, force }: RecoverOptions): void {
-  if (certain && yes && !force) throw new CommandExit(EXIT.UNAVAILABLE, `${text}; ${remedy}, or add --force`);
-  writeErr(io, `kv: warning: ${text}\n`);
+  return { text, remedy: "start them first" };
 }
 
 /** @throws CommandExit unless the user answers yes */

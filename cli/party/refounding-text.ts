@@ -68,7 +68,7 @@ function proofLines({ summary: { standing, signedBy, chain, view } }: Refounding
     return [
       "proven       the old cluster had this data and these grants at that time",
       `${INDENT}by keys of view ${chain.newest.id} (the newest known locally):`,
-      ...listed,
+      ...listed.filter((_, at) => signedBy[at]?.present),
     ];
   }
   if (standing === "former") {

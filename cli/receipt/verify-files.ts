@@ -13,7 +13,7 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { SAVED_BYTES_MAX } from "../../protocol/proofs/mailed.ts";
 import { charterNames } from "../cluster/charter-names.ts";
 import { isStdin } from "../input/piped-files.ts";
-import { damagedViewsText, knowledgeLines } from "../snapshot/text.ts";
+import { ACCEPT_FORMER, damagedViewsText, knowledgeLines } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeErr, writeOut, writeReport } from "../terminal/io.ts";
@@ -24,16 +24,15 @@ export interface Verifying {
   readonly paths: readonly string[];
   readonly cluster: ClusterChoice;
   readonly format: "simple" | "json";
-  readonly current?: true;
+  readonly formerView?: true;
   /** Where to write the evidence of a contradiction. */
   readonly evidence?: string;
 }
 
-const FORMER_KEYS =
-  "the file relies on keys that the cluster has retired, so anyone who kept those keys could have forged it";
+const FORMER_KEYS = `the file relies on keys that the cluster has retired, so anyone who kept those keys could have forged it; ${ACCEPT_FORMER}`;
 
 /** @throws CommandExit (refused) if a file is not valid, or receipts contradict each other */
-export async function verifyFiles(io: Io, { paths, cluster, format, current, evidence }: Verifying): Promise<void> {
+export async function verifyFiles(io: Io, { paths, cluster, format, formerView, evidence }: Verifying): Promise<void> {
   const known = await knownViews(cluster);
   if (known.damaged) throw usageError(damagedViewsText(known));
   const warn = (text: string): void => writeErr(io, `kv: warning: ${text}\n`);
@@ -44,7 +43,7 @@ export async function verifyFiles(io: Io, { paths, cluster, format, current, evi
   const judged = judgeFiles({ crypto: nodeCrypto, genesis, chain: known.chain }, files);
   const verdicts = judged.verdicts.map(
     (verdict): Verdict =>
-      current && isFormer(verdict) ? { type: "refused", reason: "NOT_CURRENT", message: FORMER_KEYS } : verdict,
+      !formerView && isFormer(verdict) ? { type: "refused", reason: "NOT_CURRENT", message: FORMER_KEYS } : verdict,
   );
   const { contradictions } = judged;
   const shown = paths.map((path) => (path === "-" ? "stdin" : printableText(path)));
@@ -65,7 +64,6 @@ export async function verifyFiles(io: Io, { paths, cluster, format, current, evi
     const blocks = [...blocksOf(shown, { verdicts, contradictions }, names), against];
     writeReport(io, "stdout", blocks.join("\n"));
   }
-  for (const [at, verdict] of verdicts.entries()) if (isFormer(verdict)) warn(`${shown[at]}: ${FORMER_KEYS}`);
   if (evidence !== undefined && judged.evidence !== null) await saveEvidence(evidence, judged.evidence);
   if (failure === null) return;
   const kept =

@@ -1,5 +1,5 @@
 /** Connects the backup (apps/backup/) to the cluster that a command has chosen, and follows its views. */
-import { AdminClient, type SaveOptions, saveSnapshot } from "../../apps/backup/index.ts";
+import { AdminClient, type Saved, type SaveOptions, saveSnapshot } from "../../apps/backup/index.ts";
 import { askerOf } from "../../client/admin/admin-port.ts";
 import type { Asker } from "../../client/admin/network.ts";
 import { askReplicas, type StatusAnswer } from "../../client/admin/replica-status.ts";
@@ -12,7 +12,6 @@ import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import { followViews, orders } from "../cluster/follow.ts";
 import { DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
@@ -81,7 +80,7 @@ export class SnapshotCluster {
     return new AdminClient({ ...this.#asker, timeoutMs, members: () => this.known.members });
   }
 
-  save(options: Pick<SaveOptions, "path" | "fresh" | "waitMs" | "onPhase" | "onTrouble">): Promise<SnapshotSummary> {
+  save(options: Pick<SaveOptions, "path" | "fresh" | "waitMs" | "onPhase" | "onTrouble">): Promise<Saved> {
     const { choice } = this.#options;
     return saveSnapshot({
       ...options,

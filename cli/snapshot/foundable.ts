@@ -8,7 +8,7 @@ import type { SnapshotContents } from "../../server/snapshot/contents.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
-import { damagedViewsText, doubtAbout } from "./text.ts";
+import { ACCEPT_FORMER, damagedViewsText, doubtAbout } from "./text.ts";
 import { type KnownViews, knownViews, withVerified } from "./verified.ts";
 
 export interface Accepted {
@@ -43,7 +43,7 @@ export async function foundable(
     );
   }
   if (standing === "former" && !formerView) {
-    throw refused(`${doubt}; if you are sure that the file has not been tampered with, add --former-view`);
+    throw refused(`${doubt}; ${ACCEPT_FORMER}`);
   }
   if (standing === "unproven" && !signedBy.every(({ present }) => present) && !formerView) {
     throw refused(

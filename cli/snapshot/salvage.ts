@@ -24,7 +24,7 @@ import { type NewestState, Survivor } from "../../server/process/survivor.ts";
 import { SnapshotReader, SnapshotWriter, salvageSchema, salvageStatement } from "../../server/snapshot/file.ts";
 import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
-import { usageError } from "../terminal/exit.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { describeProgress } from "./verified.ts";
 
 export interface SalvageOptions {
@@ -120,7 +120,8 @@ async function writeBest(options: SalvageOptions, survivor: Survivor, throwing: 
       await writeFile(path, (writer) => addContinued(writer, { basePath, base, survivor, upTo }));
       return { ...written, remarks: [...remarks, ...throwRemarks(throwing)], base: base.instance, throwing };
     }
-    remarks.push(`${baseName} cannot be continued: ${obstacle}`);
+    const todo = "specify a newer base, or omit --base to get an unproven file";
+    throw new CommandExit(EXIT.REFUSED, `${baseName} cannot be continued: ${obstacle}; ${todo}`);
   }
   onPhase("reading the state");
   const state = await survivor.newestState();

@@ -36,6 +36,8 @@ export function doubtAbout(path: string, { standing, view, chain, signedBy }: Sn
   return `${path} of view ${view.id} is not current: ${why}`;
 }
 
+export const ACCEPT_FORMER = "if you are sure that the file has not been tampered with, add --former-view";
+
 export function damagedViewsText({ cluster }: KnownViews): string {
   const todo = `move it aside, and run: ${refreshCommand(cluster.path)}`;
   return `${viewsOf(cluster)} is unreadable, damaged or from another cluster, so replaced keys may be accepted; ${todo}`;
@@ -51,15 +53,24 @@ function refreshCommand(clusterPath: string): string {
   return `kv view show --cluster ${shellPath(clusterPath)}`;
 }
 
-const VERDICTS = { current: "valid", former: "valid, but only by former keys", unproven: "unproven" } as const;
+const VERDICTS = {
+  current: "valid",
+  former: "valid, but only by former keys",
+  unproven: "unproven",
+  unconfirmed: "unconfirmed",
+} as const;
 
-export function verifiedText(path: string, summary: SnapshotSummary, known: KnownViews | null): string {
+export function verifiedText(
+  path: string,
+  summary: SnapshotSummary,
+  { known, valid }: { readonly known: KnownViews | null; readonly valid: boolean },
+): string {
   const { clusterFile, standing, instance, revision, bytes, root, signedBy, contradictedBy, sha256 } = summary;
   const trust = known === null ? "taken from the snapshot, not verified" : `of ${known.cluster.path}`;
   const differing = contradictedBy.map((holder) => `replica ${holder.replica} at ${holder.instance}`).join(", ");
   const named = signedBy.some(({ name }) => name !== null);
   return [
-    `${path} is ${VERDICTS[standing]}`,
+    `${path} is ${standing === "former" && !valid ? "NOT valid: its proof needs former keys" : VERDICTS[standing]}`,
     `cluster id ${clusterFile.clusterId} (${trust})`,
     `${INDENT}fingerprint ${fingerprintOf(clusterOf(nodeCrypto, clusterFile))}`,
     `view       ${viewText(summary)}`,

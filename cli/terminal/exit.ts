@@ -15,6 +15,8 @@ export const EXIT = {
   USAGE: 2,
   UNAVAILABLE: 3,
   REFUSED: 4,
+  /** The cluster serves, but an operator must act. */
+  ATTENTION: 5,
   /** A defect in kv itself (EX_SOFTWARE). */
   DEFECT: 70,
 } as const;

@@ -14,8 +14,9 @@ import { snapshotInvalid } from "./file.ts";
  * - "current": keys of the newest known view prove the state. It may still be old.
  * - "former": the proof needs keys that a later view has replaced.
  * - "unproven": only one replica vouches for it, and may have forged everything.
+ * - "unconfirmed": only from a save, if no quorum has confirmed the state. The file itself does not show that.
  */
-export type Standing = "current" | "former" | "unproven";
+export type Standing = "current" | "former" | "unproven" | "unconfirmed";
 
 export interface RootHolder {
   readonly replica: ReplicaId;

@@ -41,7 +41,7 @@ test("the container image runs a replica configured by environment variables, is
   expect(await replica.stop(30_000)).toEqual(STOPPED);
   expect(replica.program.stderr).toContain("did you mean QUORATE_WORKERS?");
   expect(replica.program.stderr).not.toContain("uWebSockets.js is not available");
-  expect(await run("kv", "recover", "--replica", "1", "--yes")).toMatchObject({
+  expect(await run("kv", "recover", "--replica", "1", "--yes", "--force")).toMatchObject({
     code: 0,
     stdout: expect.stringContaining("\n  kv-server\n"),
   });

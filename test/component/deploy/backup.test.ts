@@ -12,8 +12,8 @@ const SCRIPT = join(import.meta.dirname, "../../../deploy/backup.sh");
 const ID = "0123456789abcdef";
 const KV = `#!/bin/sh
 case $2 in
-  save) echo "$DAY" >"$3"; exit \${SAVE:-0} ;;
-  verify) [ "$3" != --current ] || exit \${VERIFY:-0} ;;
+  save) echo "$DAY" >"$3$KEPT_AS"; exit \${SAVE:-0} ;;
+  verify) [ "$3" = --former-view ] || exit \${VERIFY:-0} ;;
 esac`;
 let top: string;
 
@@ -54,6 +54,23 @@ describe.skipIf(process.platform !== "linux")("the quorate-backup script", () =>
     const before = readdirSync(inFolder());
     expect(backUp(13, failure).status).toBe(Number(Object.values(failure)[0]));
     expect(readdirSync(inFolder())).toEqual(before);
+  });
+
+  test("keeps each unconfirmed state outside the rotation, and never replaces or deletes it", () => {
+    const unconfirmed = (day: number, state: string) => backUp(day, { SAVE: "3", KEPT_AS: `.${state}.unconfirmed` });
+    for (const day of [11, 12]) backUp(day);
+    const stderr = expect.stringContaining(inFolder("9-ab.unconfirmed"));
+    expect(unconfirmed(13, "9-ab")).toMatchObject({ status: 3, stdout: "", stderr });
+    unconfirmed(14, "9-ab");
+    unconfirmed(15, "7-cd");
+    backUp(16, { SAVE: "3" });
+    expect(days()).toEqual([11, 12]);
+    for (const day of [17, 18]) expect(backUp(day).status).toBe(0);
+    const kept = ["9-ab", "7-cd"].map((state) => Number(readFileSync(inFolder(`${state}.unconfirmed`), "utf8")));
+    expect([days(), kept]).toEqual([
+      [17, 18],
+      [13, 15],
+    ]);
   });
 
   test("reports a damaged backup once and does not count it towards retention", () => {

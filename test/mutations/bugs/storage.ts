@@ -315,8 +315,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "only a current backup pushes out an older one",
     foundBy: "test/component/deploy/backup.test.ts",
     file: "deploy/backup.sh",
-    find: "verify --current",
-    replace: "verify",
+    find: "snapshot verify",
+    replace: "snapshot verify --former-view",
   },
   {
     name: "damaged-backup-counts",

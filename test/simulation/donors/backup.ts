@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { AdminClient } from "../../../apps/backup/admin-client.ts";
-import { type SaveOptions, saveSnapshot } from "../../../apps/backup/save.ts";
+import { type Doubt, type SaveOptions, saveSnapshot } from "../../../apps/backup/save.ts";
 import type { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import type { SnapshotSummary } from "../../../server/snapshot/verify.ts";
 import { Stall, Violation } from "../contract.ts";
@@ -28,6 +28,8 @@ export interface SimulatedSave extends Behaviour, Pick<SaveOptions, "path" | "or
 
 export interface Saved {
   readonly summary: SnapshotSummary;
+  readonly doubt: Doubt | null;
+  /** The lines that the save has reported, and one for its doubt. */
   readonly troubles: string[];
 }
 
@@ -80,7 +82,7 @@ async function save(world: World, options: SimulatedSave, waits: Set<unknown>): 
   const keys = identityOf("client backup");
   const ask = simulatedPorts(world, options);
   const asker = { cluster: cluster.id, keys, sign: crypto.signer(keys.signSeed) };
-  const summary = await saveSnapshot({
+  const { summary, doubt } = await saveSnapshot({
     crypto,
     clusterFile,
     chain,
@@ -95,5 +97,6 @@ async function save(world: World, options: SimulatedSave, waits: Set<unknown>): 
     follow: () => awaited(world.scheduler.sleep(FOLLOW_US)).then(() => (options.staysBehind ? chain : world.chain)),
     onPhase() {},
   });
-  return { summary, troubles };
+  if (doubt !== null) troubles.push(`warning: ${doubt}`);
+  return { summary, doubt, troubles };
 }

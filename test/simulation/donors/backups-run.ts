@@ -1,7 +1,7 @@
 /**
  * One run of the search for backups under hard conditions: changes of members, members that lag, slow checkpoints, a
  * slow line, and several backups at once, with up to f members that lie. A run fails if a file lacks an acknowledged
- * write without the warning, or if no file appears.
+ * write and counts as confirmed, or if no file appears.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -254,14 +254,14 @@ export class BackupsRun {
     for (const [at, saved] of (await simulateSaves(world, saves)).entries()) this.#check(saved, required[at] ?? 0);
   }
 
-  #check({ summary, troubles }: Saved, required: number): void {
-    const warns = troubles.some((line) => line.includes("acknowledged writes may be missing"));
-    if (summary.entries < required && !warns)
+  #check({ summary, doubt, troubles }: Saved, required: number): void {
+    const isDoubted = doubt !== null;
+    if (summary.entries < required && !isDoubted)
       throw new Violation(
         "snapshot",
-        `a backup has ${summary.entries} of ${required} acknowledged keys, and no warning`,
+        `a backup has ${summary.entries} of ${required} acknowledged keys, and counts as confirmed`,
       );
-    if (warns) this.#story.push("a backup with a warning");
+    if (isDoubted) this.#story.push(`a backup that is ${doubt}`);
     if (troubles.some((line) => line.includes("as the donor"))) this.#story.push("a backup that changed its donor");
   }
 }

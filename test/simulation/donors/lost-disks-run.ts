@@ -1,6 +1,6 @@
 /**
  * One run of the search for backups in crash mode, while some members lag, others are down, and up to f lose their
- * disks. A run fails if a file lacks an acknowledged write without the warning.
+ * disks. A run fails if a file lacks an acknowledged write and counts as confirmed.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -107,18 +107,17 @@ export class LostDisksRun {
   }
 
   async #backUp(kv: Kv<string>, path: string): Promise<void> {
-    const { summary, troubles } = await simulateSave(this.#world, {
+    const { summary, doubt } = await simulateSave(this.#world, {
       path,
       troublesMax: 4 * this.#world.view.n,
       orderBatch: async () => (await kv.delete("none", { timeoutMs: 5_000 }).catch(() => null)) !== null,
     });
-    const warns = troubles.some((line) => line.includes("acknowledged writes may be missing"));
     const required = this.#acknowledged;
-    if (summary.entries < required && !warns)
+    if (summary.entries < required && doubt === null)
       throw new Violation(
         "snapshot",
-        `a backup has ${summary.entries} of ${required} acknowledged keys, and no warning`,
+        `a backup has ${summary.entries} of ${required} acknowledged keys, and counts as confirmed`,
       );
-    this.#story.push(`crash mode: a backup ${warns ? "with" : "without"} a warning`);
+    this.#story.push(`crash mode: a backup that is ${doubt ?? "confirmed"}`);
   }
 }

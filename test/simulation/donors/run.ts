@@ -238,7 +238,7 @@ export class DonorsRun {
   #requireTrue(summary: SnapshotSummary): void {
     if (summary.root !== this.#forger.trueImage(summary.instance).root)
       throw new Violation("snapshot", `a file with a false state at instance ${summary.instance} verifies`);
-    const accuses = verifiedText("", summary, null).includes("faulty");
+    const accuses = verifiedText("", summary, { known: null, valid: true }).includes("faulty");
     if (accuses && summary.contradictedBy.some(({ replica }) => !this.#plan.liars.includes(replica)))
       throw new Violation("blame", "verifying a snapshot accuses a correct member");
   }
@@ -285,9 +285,11 @@ export class DonorsRun {
       staggered: !this.#plan.common,
       troublesMax: liars.length * (liars.length + 2),
     });
+    const isDisputed = (line: string): boolean => line === "warning: disputed";
     this.#requireTrue(summary);
-    // A liar can always sign a different root, and the backup rightly warns of that unless a quorum has signed its own.
-    const isExcused = (line: string): boolean => liars.length > 0 && line.includes("a replica has a different state");
+    if (troubles.some(isDisputed)) this.#story.add("a backup that a liar has disputed");
+    // A liar can always sign a different root, and the backup is then disputed unless a quorum has signed its own.
+    const isExcused = (line: string): boolean => liars.length > 0 && isDisputed(line);
     if (summary.instance < acknowledged || troubles.some((line) => line.startsWith("warning") && !isExcused(line)))
       throw new Violation(
         "snapshot",

@@ -1,5 +1,6 @@
 // Tier: simulation
 /** A backup is complete or says so, and finishes wherever a recovery would (snapshot-format.md, "Saving"). */
+import { existsSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
@@ -61,17 +62,43 @@ describe("views", () => {
       await world.scheduler.sleep(5 * SECOND_US);
       await kv.put("later", "v");
     });
-    const { summary, troubles } = await save({ chain });
-    expect([summary.view.id, summary.entries, troubles]).toEqual([1, 4, []]);
+    const { summary, doubt, troubles } = await save({ chain });
+    expect([summary.view.id, summary.entries, doubt, troubles]).toEqual([1, 4, null, []]);
   });
 
-  it("a member that claims a later view causes no warning, although a correct one answers late", async () => {
+  it.each([
+    ["is saved again in the new view", true, { doubt: null, summary: { view: { id: 1 }, entries: 3 } }],
+    [
+      "is kept if the new view proves nothing",
+      false,
+      { doubt: "unconfirmed", summary: { view: { id: 0 }, entries: 3 } },
+    ],
+  ])("an unconfirmed backup during which the view ends %s", async (_, answers, expected) => {
+    const { world, save } = await written();
+    await world.run({ untilUs: world.nowUs + SECOND_US });
+    let isChanging = false;
+    const saved = await save({
+      rewrite(member, message) {
+        if (message.type === "CHUNK" && !isChanging) {
+          isChanging = true;
+          new Administrator(world).order({ type: "setAddress", id: 2, address: addressAt("elsewhere") });
+        }
+        if (message.type !== "OFFER") return message;
+        return (message.view === 0 ? member < 2 : answers) ? message : null;
+      },
+      delayUs: (_, { type }) => (type === "CHUNK" ? 5 * SECOND_US : 20_000),
+    });
+    expect(saved).toMatchObject(expected);
+    expect(existsSync(folder.in("file"))).toBe(true);
+  });
+
+  it("a member that claims a later view causes no doubt, although a correct one answers late", async () => {
     const { save } = await written();
-    const { troubles } = await save({
+    const { doubt, troubles } = await save({
       rewrite: (member, message) => (member === 1 && message.type === "OFFER" ? { ...message, view: 1 } : message),
       delayUs: (member, { type }) => (member === 0 && type === "OFFER" ? 9 * SECOND_US : 20_000),
     });
-    expect(troubles).toEqual([]);
+    expect([doubt, troubles]).toEqual([null, []]);
   });
 });
 

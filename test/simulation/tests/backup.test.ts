@@ -32,28 +32,26 @@ const understated = (message: Message): Message =>
 
 it("a backup has every acknowledged write although one member understates, one lags and one does not answer", async () => {
   const { save } = await written({ lagging: 3 });
-  const { summary, troubles } = await save({
+  const { summary, doubt, troubles } = await save({
     rewrite: (member, message) => (member === 0 ? null : member === 1 ? understated(message) : message),
   });
-  expect([summary.entries, troubles]).toEqual([10, []]);
+  expect([summary.entries, doubt, troubles]).toEqual([10, null, []]);
 });
 
-it("a member that overstates its instance causes no warning", async () => {
+it("a member that overstates its instance causes no doubt", async () => {
   const { save } = await written({});
-  const { summary, troubles } = await save({
+  const { summary, doubt, troubles } = await save({
     rewrite: (member, message) =>
       member === 0 ? null : member === 1 && message.type === "OFFER" ? { ...message, decided: 1e9 } : message,
   });
-  expect([summary.entries, troubles]).toEqual([10, []]);
+  expect([summary.entries, doubt, troubles]).toEqual([10, null, []]);
 });
 
-it("f+1 survivors can save a backup, with a warning that writes may be missing", async () => {
+it("f+1 survivors can save a backup, which is unconfirmed", async () => {
   const { world, save } = await written({});
   await world.run({ untilUs: world.nowUs + SECOND_US });
   for (const machine of world.machines.slice(2)) machine.crash({ keep: "all", linger: false });
-  const { summary, troubles } = await save({});
-  expect(summary).toMatchObject({ entries: 10, standing: "current" });
-  expect(troubles).toEqual([expect.stringMatching(/^warning: .* writes may be missing/)]);
+  expect(await save({})).toMatchObject({ summary: { entries: 10, standing: "unconfirmed" }, doubt: "unconfirmed" });
 });
 
 it.each(["OFFER", "MANIFEST", "CHUNK"])(
@@ -108,12 +106,12 @@ it("a member that trickles the log is asked only once", async () => {
 it("a backup asks another member for log that takes ten minutes to arrive", async () => {
   const { world, save } = await written({ lagging: 3 });
   const arrivesUs = world.nowUs + 600 * SECOND_US;
-  const { summary, troubles } = await save({
+  const { summary, doubt, troubles } = await save({
     rewrite: (member, message) =>
       message.type === "OFFER" && member !== 3 ? { ...message, checkpoints: [] } : message,
     delayUs: (member, { type }) => (member === 0 && type === "HISTORY" ? 600 * SECOND_US : 20_000),
   });
-  expect([summary.entries, troubles]).toEqual([10, []]);
+  expect([summary.entries, doubt, troubles]).toEqual([10, null, []]);
   expect(world.nowUs).toBeLessThan(arrivesUs);
 });
 

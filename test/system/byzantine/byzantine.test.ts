@@ -92,7 +92,7 @@ async function expectLiesDetected(
   }
   await eventually(async () => {
     const { code, stdout } = await cluster.kv(["status", "-o", "json"]);
-    expect(code).toBe(0);
+    expect(code).toBe(5);
     expect(JSON.parse(stdout).verdicts).toMatchObject([
       { replica: liar, witnesses: correct, kinds: expect.any(Array) },
     ]);

@@ -40,7 +40,7 @@ async function follow({ command, output }: Omit<Step, "prompt">, cwd: string): P
     const program = start(command, cwd);
     return { ...(await program.exited), stdout: program.stdout, stderr: program.stderr };
   };
-  const shown = { code: 0, stdout: expect.stringMatching(output) };
+  const shown = { code: String(output).includes("ACCUSED") ? 5 : 0, stdout: expect.stringMatching(output) };
   if (RUNS_UNTIL_CTRL_C.test(command)) {
     const program = start(command, cwd);
     await eventually(() => expect(program.stdout, command).toMatch(output));

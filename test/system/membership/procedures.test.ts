@@ -329,7 +329,8 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     await admin.seesOneHistory(6);
     await each([m1, m3, m4, m5, m6, m7], (machine) => machine.stop());
     await each([m3, m4], (machine) => machine.serve());
-    await admin.type(recovery("Recover from more than f losses", "kv snapshot save"));
+    await admin.type(recovery("Recover from more than f losses", "kv snapshot save"), 3);
+    await admin.type("mv FILE.*.unconfirmed FILE");
     await m4.stop();
     await admin.type(recovery("Rescue data without a quorum", "kv export"));
     expect(readFileSync(join(admin.home, "rescued.jsonl"), "utf8")).toContain("kept");

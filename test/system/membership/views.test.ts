@@ -85,7 +85,7 @@ if (SOAK)
     for (const signer of signers) expect([1, 2, 3, 4]).toContain(signer);
     expect(await cluster.kv(["snapshot", "verify", file])).toMatchObject({ code: 0 });
     const founded = join(cluster.folder, "founded");
-    const init = ["init", "--dir", founded, "--from-snapshot", file];
+    const init = ["init", "--dir", founded, "--from-snapshot", file, "--cluster", cluster.clusterPath];
     expect(await run(compiled("cli/main"), init)).toMatchObject({ code: 0 });
   }, 240_000);
 

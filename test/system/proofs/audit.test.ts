@@ -148,7 +148,10 @@ if (SOAK)
         return (await logFirst()) > Number(kept) + 1 || null;
       };
       await eventually(cut, { what: "a cut of the log", everyMs: 10, timeoutMs: WAIT_MS });
-      expect(await kv("audit", "follow", file("archive"), "--once")).toMatchObject([
+      const follow = ["audit", "follow", file("archive"), "--once", ...WAIT, "-o", "json"];
+      const followed = await cluster.kv(follow, { timeoutMs: 2 * WAIT_MS });
+      expect(followed).toMatchObject({ code: 4, stderr: expect.stringContaining("has a new gap") });
+      expect(linesOf({ ...followed, code: 0 })).toMatchObject([
         { type: "snapshot", lostFrom: Number(kept) + 1 },
         { type: "kept" },
       ]);

@@ -51,12 +51,12 @@ test.each(SPLITS.slice(0, SOAK ? undefined : 1))(
     await client.put("last", "acknowledged");
     await client.close();
 
-    expect(await save("early.qsnap")).toMatchObject({ code: 0, stderr: expect.stringContaining("keep your earlier") });
+    expect(await save("early.qsnap")).toMatchObject({ code: 3, stderr: expect.stringContaining(".unconfirmed") });
     for (const id of cluster.ids) {
       await cluster.reports(id, ({ alarms }) => alarms.some(({ code }) => code === "STATE_SPLIT"), MINUTE);
       expect(await cluster.metric(id, "quorate_state_split")).toBe(1);
     }
-    expect(await cluster.kv(["status"])).toMatchObject({ code: 0, stdout: expect.stringMatching(/^SPLIT: /m) });
+    expect(await cluster.kv(["status"])).toMatchObject({ code: 3, stdout: expect.stringMatching(/^SPLIT: /m) });
 
     await cluster.killAll("SIGTERM");
     const roots: (string | undefined)[] = [];
@@ -124,7 +124,9 @@ test(
     await expectKeys("before.qsnap");
     const folder = temporaryFolder();
     const place = ["--dir", join(folder, "cluster"), "--replicas", "1", "--base-port", `${await freeBasePort(1)}`];
-    expect(await kv(["init", ...place, "--from-snapshot", join(home, "before.qsnap")])).toMatchObject({ code: 0 });
+    expect(await kv(["init", ...place, "--any-cluster", "--from-snapshot", join(home, "before.qsnap")])).toMatchObject({
+      code: 0,
+    });
     const founded = TestCluster.over(folder);
     await founded.startAll(() => ({ program }));
     expect(await (await founded.connect()).get("last")).toMatchObject({ value: "acknowledged" });

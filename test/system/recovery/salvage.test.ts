@@ -43,7 +43,9 @@ test("kv snapshot salvage refuses a running replica, and a killed replica's salv
 
   const folder = temporaryFolder();
   const place = ["--dir", join(folder, "cluster"), "--replicas", "1", "--base-port", `${await freeBasePort(1)}`];
-  expect(await kv(["init", ...place, "--from-snapshot", file("unproven.qsnap"), "--unproven"])).toMatchObject({
+  expect(
+    await kv(["init", ...place, "--any-cluster", "--from-snapshot", file("unproven.qsnap"), "--unproven"]),
+  ).toMatchObject({
     code: 0,
   });
   const restored = TestCluster.over(folder);

@@ -17,7 +17,7 @@ test("the server and kv explain file errors such as a symlink loop, a directory 
     [["get", "a", "--cluster", folder.in("folder")], "it is a directory"],
     [["client-key", folder.in("nowhere/new.key")], "no such file or directory"],
     [["client-key", folder.in("file/new.key")], "a part of its path is a file"],
-    [["snapshot", "verify", folder.in("loop")], "form a loop"],
+    [["snapshot", "verify", "--any-cluster", folder.in("loop")], "form a loop"],
     [["init", "--rotate-key", folder.in("folder")], "it is a directory"],
   ] as const) {
     expect(await kv(argv), argv.join(" ")).toMatchObject({ code: 2, err: expect.stringContaining(cause) });

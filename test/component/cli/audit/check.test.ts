@@ -32,7 +32,7 @@ async function threeFiles(): Promise<{ audited: Audited; file: (number: number) 
 describe("kv audit check", () => {
   it("prints the verified range of an intact archive and leaves no temporary files", async () => {
     const { audited } = await threeFiles();
-    const { code, out } = await kv(["audit", "check", audited.directory]);
+    const { code, out } = await kv(["audit", "check", audited.directory, "--any-cluster"]);
     expect(code).toBe(0);
     expect(out).toMatch(/is whole\n/);
     expect(out).toContain("from the founding to instance 9 (revision 9, 2030-01-01T00:00:09.000Z)");
@@ -171,7 +171,7 @@ describe("kv audit check", () => {
 
   it("refuses a folder that is not an archive", async () => {
     const audited = await Audited.create();
-    expect(await kv(["audit", "check", audited.directory])).toMatchObject({
+    expect(await kv(["audit", "check", audited.directory, "--any-cluster"])).toMatchObject({
       code: 2,
       err: expect.stringContaining("ENOENT"),
     });
@@ -314,8 +314,10 @@ describe("kv audit check with receipts", () => {
     const rotated = audited.history.rotate(0, 1, 2);
     await audited.once(rotated.decide([]));
     rotated.publishViews();
-    const checked = await audited.check(signed(keys(2, at(3), one, old)), "--cluster", audited.keys.clusterPath);
-    expect(checked).toMatchObject({ code, whole: true, receipts: [{ verdict }] });
+    const named = ["--cluster", audited.keys.clusterPath];
+    const checked = await audited.check(signed(keys(2, at(3), one, old)), ...named, "--former-view");
+    expect(checked).toMatchObject({ code, valid: code === 0, whole: true, receipts: [{ verdict }] });
+    expect((await audited.check(...named)).code).toBe(snapshotAfter === null ? 0 : 4);
   });
 
   it.each([

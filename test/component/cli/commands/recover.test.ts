@@ -43,7 +43,7 @@ const recover = (...flags: string[]) =>
   kv(["recover", "--replica", "1", "--cluster", folder.in("c/cluster.json"), ...flags]);
 
 /** Starts fake admin ports that report the given state for each replica id. */
-async function serveStates(states: Readonly<Record<number, string>>, view = 0): Promise<void> {
+async function serveStates(states: Readonly<Record<number, string>>, view = 0, more: object = {}): Promise<void> {
   const path = folder.in("c/cluster.json");
   const file = parseClusterFile(readFileSync(path, "utf8"), path);
   const place = { view, regency: 0, leader: 0, decided: 1, executed: 1, revision: "1", historyDigest: "" };
@@ -51,7 +51,7 @@ async function serveStates(states: Readonly<Record<number, string>>, view = 0): 
     const { id: replica } = member;
     const state = states[replica];
     if (state === undefined) continue;
-    const told = JSON.stringify({ replica, cluster: file.clusterId, ...place, state, pid: 77 });
+    const told = JSON.stringify({ replica, cluster: file.clusterId, ...place, state, pid: 77, ...more });
     const server = createServer((_, response) => response.end(told));
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     servers.set(replica, server);
@@ -107,6 +107,7 @@ test("kv recover needs no node.yaml if environment variables configure the repli
 });
 
 test("a replica's first start after kv recover reports where the journal was moved, and later starts do not", async () => {
+  await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
   for (const store of ["journal", "state"]) rmSync(data(store), { recursive: true });
   const { cluster, dataDir } = loadServerConfig(folder.in("c/replica-1/node.yaml"), { env: {} });
   const founding = { cluster: cluster.id, replica: 1, genesis: cluster.genesis };
@@ -129,6 +130,7 @@ test("a replica's first start after kv recover reports where the journal was mov
 test.skipIf(process.getuid?.() !== 0)(
   "kv recover run as root leaves the moved files owned by the replica's user",
   async () => {
+    await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
     const nobody = 65_534;
     chownSync(data(), nobody, nobody);
     expect((await recover("--yes")).code).toBe(0);
@@ -139,6 +141,7 @@ test.skipIf(process.getuid?.() !== 0)(
 );
 
 test("kv recover requires --yes when not run on a terminal", async () => {
+  await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
   expect(await recover()).toMatchObject({ code: 2, out: "", err: expect.stringContaining("add --yes") });
   expect(existsSync(data("journal"))).toBe(true);
 });
@@ -154,7 +157,7 @@ test("kv recover refuses the configuration of another replica", async () => {
 });
 
 test("kv recover refuses while the replica is running, and --wait times out if it does not vote again", async () => {
-  await serveStates({ 1: "voting" });
+  await serveStates({ 0: "voting", 1: "voting", 2: "voting", 3: "voting" });
   expect(await recover("--yes")).toMatchObject({
     code: 2,
     err: "kv: replica 1 is running (pid 77); stop it first, then run this again\n",
@@ -188,10 +191,18 @@ describe("kv recover's check that the other replicas form a quorum", () => {
     expect(await recover("--yes", "--force")).toMatchObject({ code: 0, err: `kv: warning: ${unknown}\n` });
   });
 
-  test("prints its warning before the confirmation prompt on a terminal", async () => {
+  test("requires --force in a split", async () => {
+    const alarms = [{ code: "STATE_SPLIT", detail: "", sinceMs: 1 }];
+    await serveStates({ 0: "voting", 2: "voting", 3: "voting" }, 0, { alarms });
+    expect(await recover("--yes")).toMatchObject({ code: 3, err: expect.stringContaining("the cluster is split") });
+    expect(existsSync(data("journal"))).toBe(true);
+  });
+
+  test("requires --force on a terminal too, and then still asks", async () => {
     await serveStates({ 0: "voting", 2: "voting", 3: "forgotten" });
-    const asked = (stdin: string) =>
-      kv(["recover", "--replica", "1", "--cluster", folder.in("c/cluster.json")], { stdin, terminal: true });
+    const asked = (stdin: string, flags = ["--force"]) =>
+      kv(["recover", "--replica", "1", "--cluster", folder.in("c/cluster.json"), ...flags], { stdin, terminal: true });
+    expect((await asked("y\n", [])).code).toBe(3);
     const { code, err } = await asked("n\n");
     expect([code, err.startsWith(`kv: warning: ${short}\n`)]).toEqual([2, true]);
     expect(err).toMatch(/fetch everything again anyway\? \(y\/N\)/);
@@ -199,9 +210,11 @@ describe("kv recover's check that the other replicas form a quorum", () => {
     expect((await asked("y\n")).code).toBe(0);
   });
 
-  test("only warns, without requiring --force, if too few admin ports are reachable to tell", async () => {
+  test("requires --force if too few admin ports are reachable to tell", async () => {
     await serveStates({ 2: "voting", 3: "voting" });
-    const { code, err } = await recover("--yes");
+    expect(await recover("--yes")).toMatchObject({ code: 3, err: expect.stringContaining("or add --force") });
+    expect(existsSync(data("journal"))).toBe(true);
+    const { code, err } = await recover("--yes", "--force");
     expect({ code, err }).toEqual({
       code: 0,
       err: "kv: warning: cannot tell whether the other replicas form a quorum without replica 1: 2 of 3 are voting, 3 are needed (replica 0: not running)\n",
@@ -227,6 +240,6 @@ test("kv recover refuses and moves nothing while another process has LevelDB ope
     child.kill("SIGKILL");
     await once(child, "exit");
   }
-  expect((await recover("--yes")).code).toBe(0);
+  expect((await recover("--yes", "--force")).code).toBe(0);
   expect(readdirSync(data()).sort()).toEqual(["aside", "founding.json", "upgrades.json"]);
 });

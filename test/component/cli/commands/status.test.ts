@@ -147,10 +147,15 @@ describe("kv status", () => {
     expect((await status()).out.split("all members support ")[1] ?? null).toBe(advice);
   });
 
-  test("shows the alarm for a low level and succeeds, and no failed command names it as a cause", async () => {
+  test("shows the alarm for a low level, and neither it nor a failed command names that as a cause", async () => {
     const alarms = ["LEVEL_LOW", "DISK_LOW"].map((code) => ({ code, detail: "detail", sinceMs: 0 }));
     answer = (replica) => good(replica, { alarms });
-    expect(await status()).toMatchObject({ code: 0, out: expect.stringContaining("ALARM LEVEL_LOW") });
+    const { out, err } = await status();
+    expect([out.includes("ALARM LEVEL_LOW"), err.includes("DISK_LOW"), err.includes("LEVEL_LOW")]).toEqual([
+      true,
+      true,
+      false,
+    ]);
     const causes = await alarmsBehind(new QuorateError("TIMEOUT", ""), {
       cluster: folder.in("c/cluster.json"),
       output: "simple",
@@ -203,6 +208,8 @@ describe("kv status", () => {
       "replicas",
       "verdicts",
       "answerCheck",
+      "health",
+      "problems",
     ]);
     expect(parsed.replicas[1]).toMatchObject({ replica: 1, reachable: true, lag: 1, revision: "9007199254740991" });
   });
@@ -296,6 +303,64 @@ describe("kv status", () => {
   });
 });
 
+describe("the exit code of kv status", () => {
+  const level = (replica: number, extra: object = {}) => good(replica, { executed: 12, ...extra });
+  const alarms = (code: string, detail = "") => ({ alarms: [{ code, detail, sinceMs: 1 }] });
+  const mismatch = (confirmed: number) => ({
+    ...alarms("ROOT_MISMATCH", "replica 2 has a different state than this replica after instance 10"),
+    checkpoints: { newest: null, computing: false, period: 1, confirmed: { instance: confirmed, timeMs: 1 } },
+  });
+  const HEALTH: Record<number, string> = { 0: "ok", 5: "attention" };
+
+  test.each([
+    ["nothing to report", {}, 0, 0],
+    ["a low level", alarms("LEVEL_LOW"), 0, 0],
+    ["a finished repair", alarms("REPAIRED"), 0, 0],
+    ["a running repair", { ...alarms("REPAIRED"), state: "forgotten" }, 0, 5],
+    ["a state that a quorum confirms against another member", mismatch(10), 0, 0],
+    ["a state that differs", mismatch(9), 5, 5],
+    ["a low disk", alarms("DISK_LOW"), 5, 5],
+    ["an alarm of a later release", alarms("NEW"), 5, 5],
+    ["a log to fetch", { state: "catching up", votes: true }, 0, 5],
+    ["a lag", { executed: 11 }, 0, 5],
+    ["no status", { view: "x" }, 0, 5],
+  ])("if one member has %s, with and without --check", async (_, extra, plain, checked) => {
+    answer = (replica) => level(replica, replica === 3 ? extra : {});
+    for (const [flags, expected] of [
+      [[], plain],
+      [["--check"], checked],
+    ] as const) {
+      const { code, out } = await status("-o", "json", ...flags);
+      expect([code, JSON.parse(out).health]).toEqual([expected, HEALTH[expected]]);
+    }
+  });
+
+  test("is 3 in a split", async () => {
+    answer = (replica) => level(replica, alarms("STATE_SPLIT"));
+    expect(await status()).toMatchObject({ code: 3, err: "kv: no quorum: the cluster is split\n" });
+    const { code, out } = await status("--watch", "--count", "1", "-o", "json");
+    expect([code, JSON.parse(out).health]).toEqual([3, "unavailable"]);
+  });
+
+  test("with --check is 0 although writes keep a member a little behind", async () => {
+    const asked = [0, 0, 0, 0];
+    answer = (replica) => {
+      asked[replica] = (asked[replica] ?? 0) + 10;
+      return good(replica, { executed: asked[replica] - replica });
+    };
+    expect((await status("--check")).code).toBe(0);
+  });
+
+  test("with --check --wait is 0 once the last member votes, and 5 if it does not", async () => {
+    let asked = 0;
+    answer = (replica) => level(replica, replica === 3 && ++asked < 5 ? { state: "recovering" } : {});
+    expect(await status("--check", "--wait", "1h")).toMatchObject({ code: 0, err: "" });
+    answer = (replica) => level(replica, replica === 3 ? { state: "recovering" } : {});
+    const err = "kv: the cluster serves, but replica 3 does not vote (recovering)\n";
+    expect(await status("--check", "--wait", "1ms")).toMatchObject({ code: 5, err });
+  });
+});
+
 describe("kv status with a liar", () => {
   const lastMs = Date.parse("2027-01-01T10:00:00Z");
   const seenBy =
@@ -305,10 +370,10 @@ describe("kv status with a liar", () => {
       return good(replica, { observations: witnesses.includes(replica) ? [seen] : [] });
     };
 
-  test("names a member that f+1 replicas accuse in every format, and still exits with 0", async () => {
+  test("names a member that f+1 replicas accuse in every format, and exits with 5", async () => {
     answer = seenBy([0, 3], "vote");
-    const { code, out } = await status();
-    expect(code).toBe(0);
+    const { code, out, err } = await status();
+    expect([code, err]).toEqual([5, "kv: the cluster serves, but replica 2 is accused\n"]);
     expect(out).toMatch(/\n2 +yes .* ACCUSED\n/);
     expect(out.split("\n").slice(6, 10)).toEqual([
       expect.stringMatching(/^ACCUSED \(observed\): replica 2 accepted a batch/),
@@ -345,7 +410,7 @@ describe("kv status with a liar", () => {
   test("warns against stopping the accused while another member is down", async () => {
     answer = (replica) => (replica === 1 ? { code: 503, body: "" } : seenBy([0, 3], "vote")(replica));
     expect(await status()).toMatchObject({
-      code: 0,
+      code: 5,
       out: expect.stringContaining("2 of 4 replicas vote and are not accused, but 3 are needed; bring the others back"),
     });
   });
@@ -408,7 +473,7 @@ describe("kv status with a recovering replica", () => {
     const often = ["--watch", "--interval", "100ms", "--count", "2"];
     const watch = ["status", "--cluster", folder.in("c/cluster.json"), "--timeout", "20s", ...often];
     const log = await kv(watch);
-    expect(log).toMatchObject({ code: 0, err: "" });
+    expect(log).toMatchObject({ code: 5, err: "kv: the cluster serves, but replica 3 has the alarm ROOT_MISMATCH\n" });
     const lines = log.out.trimEnd().split("\n");
     expect(lines).toHaveLength(10);
     expect(lines[0]).toMatch(/^\d{4}-\S+Z replica 0: voting · executed 12 · lag 0$/);

@@ -92,14 +92,15 @@ async function write(change: (parts: Contents) => void = () => {}): Promise<void
   await writer.finish();
 }
 
-const verify = () => kv(["snapshot", "verify", path]);
+const verify = () => kv(["snapshot", "verify", path, "--any-cluster"]);
 
 describe("kv snapshot verify", () => {
   test("shows the final state and the signers of a valid snapshot", async () => {
     await write();
-    const { code, out, err } = await kv(["snapshot", "verify", path, "-o", "json"]);
+    const { code, out, err } = await kv(["snapshot", "verify", path, "--any-cluster", "-o", "json"]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
     expect(JSON.parse(out)).toEqual({
+      valid: true,
       file: path,
       instance: END,
       revision: String(END * 20),
@@ -135,7 +136,9 @@ describe("kv snapshot verify", () => {
       parts.log = [];
       parts.roots = [truth.rootBy(0, A), truth.rootBy(3, A)];
     });
-    expect(JSON.parse((await kv(["snapshot", "verify", path, "-o", "json"])).out)).toMatchObject({ instance: A });
+    expect(JSON.parse((await kv(["snapshot", "verify", path, "--any-cluster", "-o", "json"])).out)).toMatchObject({
+      instance: A,
+    });
   });
 
   test("accepts a snapshot and names, without accusing it, a member that signed a different state hash", async () => {
@@ -336,7 +339,16 @@ class FakeStaged implements StagedState {
 describe("founding a cluster from a snapshot", () => {
   test("kv init --from-snapshot verifies the file, records the origin and gives each replica its own copy", async () => {
     await write();
-    const { code, out, err } = await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path, "-o", "json"]);
+    const { code, out, err } = await kv([
+      "init",
+      "--dir",
+      folder.in("new"),
+      "--any-cluster",
+      "--from-snapshot",
+      path,
+      "-o",
+      "json",
+    ]);
     expect({ code, err }).toMatchObject({ code: 0, err: expect.stringContaining("valid snapshot of cluster") });
     const file = parseClusterFile(readFileSync(folder.in("new/cluster.json"), "utf8"), "");
     expect(file.origin).toEqual({
@@ -396,14 +408,14 @@ describe("founding a cluster from a snapshot", () => {
 
   test("kv init --from-snapshot creates nothing if the snapshot is invalid", async () => {
     await write((parts) => parts.roots.splice(1));
-    const { code } = await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path]);
+    const { code } = await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", path]);
     expect(code).toBe(2);
     expect(existsSync(folder.in("new"))).toBe(false);
   });
 
   test("a replica imports the keys at a higher revision, drops the old client sessions, and checks the file's hash", async () => {
     await write();
-    await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path]);
+    await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", path]);
     const founded = clusterOf(nodeCrypto, parseClusterFile(readFileSync(folder.in("new/cluster.json"), "utf8"), ""));
     const directory = folder.in("new/replica-1/data");
     const staged = new FakeStaged();
@@ -437,7 +449,7 @@ describe("a replica of a cluster founded from a snapshot, whose copy of it is da
   /** A replica with an empty state and `last` instances in its journal, or with no journal if `lost`. */
   async function found(journal: { last?: number; lost?: boolean }): Promise<string> {
     await write();
-    await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path]);
+    await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", path]);
     const founded = clusterOf(nodeCrypto, parseClusterFile(readFileSync(folder.in("new/cluster.json"), "utf8"), ""));
     const directory = folder.in("new/replica-1/data");
     truncateSync(`${directory}/snapshot`, 1_000);
@@ -539,7 +551,7 @@ describe("kv snapshot save", () => {
     const troubles: string[] = [];
     const phases = new Set<string>();
     const io = testIo();
-    const summary = await deliver(io, destinationAt(options.to ?? path, io), (file) =>
+    const { summary } = await deliver(io, destinationAt(options.to ?? path, io), (file) =>
       saveSnapshot({
         crypto: nodeCrypto,
         clusterFile,

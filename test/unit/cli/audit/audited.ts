@@ -118,7 +118,15 @@ export class Audited {
   }
 
   async check(...more: string[]): Promise<Checked> {
-    const { code, out, err } = await kv(["audit", "check", this.directory, "-o", "json", ...more]);
+    const { code, out, err } = await kv([
+      "audit",
+      "check",
+      this.directory,
+      "-o",
+      "json",
+      ...more,
+      ...(more.includes("--cluster") ? [] : ["--any-cluster"]),
+    ]);
     if (out === "") throw new Error(err);
     return { code, ...JSON.parse(out) };
   }

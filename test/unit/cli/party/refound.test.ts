@@ -257,7 +257,7 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
   });
 
   test("keeps both without the old cluster file, but takes no client from a file that vouches for itself", async () => {
-    const { file } = await init("--from-snapshot", path);
+    const { file } = await init("--from-snapshot", path, "--any-cluster");
     expect(file).toMatchObject({ clients: [hex(parties.client("new"))], faultModel: "malicious", rotation: 7 });
   });
 

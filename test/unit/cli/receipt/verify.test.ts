@@ -115,17 +115,19 @@ describe("kv verify", () => {
     expect(await run("verify @missing")).toMatchObject({ code: 2, out: "" });
   });
 
-  it("warns about a receipt by retired replica keys, rejects it with --current, and fails on a damaged membership history", async () => {
+  it("accepts a receipt by retired replica keys only with --former-view, and fails on a damaged membership history", async () => {
     const rotated = new Notary();
     const old = rotated.receipt(rotated.keys());
     for (const id of [0, 1]) rotated.change((view) => rotated.world.rotating(view, id));
     const { run, folder } = outsider(rotated, { old, "cluster.json.views": rotated.views });
-    expect(await run("verify @old")).toMatchObject({
+    expect(await run("verify @old --former-view")).toMatchObject({
       code: 0,
       out: expect.stringMatching(/^old is valid, but only by former keys.*replica 1, former key.*replica 2, key/s),
-      err: expect.stringContaining("warning: old: the file relies on keys that the cluster has retired"),
+      err: "",
     });
     expect(await run("verify @old --current")).toMatchObject({ code: 4, out: expect.stringContaining("NOT valid") });
+    const { code, out } = await run("verify @old -o json");
+    expect([code, JSON.parse(out)]).toMatchObject([4, { valid: false, files: [{ reason: "NOT_CURRENT" }] }]);
     writeFileSync(folder.in("cluster.json.views"), rotated.views.subarray(0, -1));
     expect(await run("verify @old")).toMatchObject({ code: 2, err: expect.stringContaining("damaged") });
   });
@@ -162,13 +164,14 @@ describe("kv verify", () => {
     ]);
   });
 
-  it("points out when evidence of lying concerns a retired replica key, and rejects it with --current", async () => {
+  it("points out when evidence of lying concerns a retired replica key, and accepts it only with --former-view", async () => {
     const rotated = new Notary();
     const [a, b] = [rotated.receipt(rotated.keys()), rotated.receipt(rotated.keys({ entries: [] }), { signers: [3] })];
     rotated.change((view) => rotated.world.rotating(view, 3));
     const { run } = outsider(rotated, { a, b, "cluster.json.views": rotated.views });
     expect((await run("verify @a @b --evidence @e")).out).toMatch(/faulty +replica 3, former key/);
-    expect((await run("verify @e --current")).code).toBe(4);
+    expect((await run("verify @e")).code).toBe(4);
+    expect((await run("verify @e --former-view")).code).toBe(0);
   });
 });
 

@@ -36,9 +36,11 @@ test("kv snapshot dump, kv snapshot verify and kv init --from-snapshot read a sn
   const ofFile = await dump(start.put("a", "1"));
   const stdin = readFileSync(folder.in("s.qsnap"));
   expect(await kv(["snapshot", "dump", "-"], { stdin })).toMatchObject({ code: 0, out: ofFile.out });
-  const verified = await kv(["snapshot", "verify", "-", "-o", "json"], { stdin });
+  const verified = await kv(["snapshot", "verify", "--any-cluster", "-", "-o", "json"], { stdin });
   expect(JSON.parse(verified.out)).toMatchObject({ file: "-" });
-  expect(await kv(["init", "--dir", folder.in("new"), "--from-snapshot", "-"], { stdin })).toMatchObject({ code: 0 });
+  expect(
+    await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", "-"], { stdin }),
+  ).toMatchObject({ code: 0 });
   expect(readFileSync(folder.in("new/replica-0/data/snapshot"))).toEqual(stdin);
 });
 
@@ -47,12 +49,12 @@ test("kv snapshot verify says why it rejects a compressed snapshot, a non-snapsh
   const stdin = gzipSync(readFileSync(folder.in("s.qsnap")));
   writeFileSync(folder.in("s.gz"), stdin);
   const compressed = { code: 2, err: expect.stringContaining("compressed with gzip; pipe it in with gunzip -c") };
-  expect(await kv(["snapshot", "verify", folder.in("s.gz")])).toMatchObject(compressed);
-  expect(await kv(["snapshot", "verify", "-"], { stdin })).toMatchObject(compressed);
-  expect((await kv(["snapshot", "verify", "-"], { stdin: "a text, and no snapshot" })).err).toContain(
+  expect(await kv(["snapshot", "verify", "--any-cluster", folder.in("s.gz")])).toMatchObject(compressed);
+  expect(await kv(["snapshot", "verify", "--any-cluster", "-"], { stdin })).toMatchObject(compressed);
+  expect((await kv(["snapshot", "verify", "--any-cluster", "-"], { stdin: "a text, and no snapshot" })).err).toContain(
     "not a snapshot file",
   );
-  expect((await kv(["snapshot", "verify", "-"])).err).toContain("the pipe is empty");
+  expect((await kv(["snapshot", "verify", "--any-cluster", "-"])).err).toContain("the pipe is empty");
 });
 
 test("kv snapshot dump prints settings, grants, revocations, names and keys, including binary data", async () => {
@@ -169,7 +171,9 @@ test("kv snapshot verify needs TMPDIR only for a pipe, and then names it", async
   await dump(start.put("a", "1"));
   vi.stubEnv("TMPDIR", folder.in("missing"));
   onTestFinished(() => void vi.unstubAllEnvs());
-  expect((await kv(["snapshot", "verify", folder.in("s.qsnap")])).out).toContain(`cluster id ${hex(keys.cluster.id)}`);
-  const piped = await kv(["snapshot", "verify", "-"], { stdin: readFileSync(folder.in("s.qsnap")) });
+  expect((await kv(["snapshot", "verify", "--any-cluster", folder.in("s.qsnap")])).out).toContain(
+    `cluster id ${hex(keys.cluster.id)}`,
+  );
+  const piped = await kv(["snapshot", "verify", "--any-cluster", "-"], { stdin: readFileSync(folder.in("s.qsnap")) });
   expect(piped).toMatchObject({ code: 2, err: expect.stringContaining("set TMPDIR") });
 });

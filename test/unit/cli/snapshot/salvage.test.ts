@@ -138,7 +138,8 @@ describe("kv snapshot salvage from one replica's disk, without --base", () => {
   test("produces a snapshot that kv init accepts only with --unproven", async () => {
     await truth.writeData(3, { applied: 5 });
     await salvaged();
-    const init = (...options: string[]) => kv(["init", "--dir", folder.in("new"), "--from-snapshot", path, ...options]);
+    const init = (...options: string[]) =>
+      kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", path, ...options]);
     expect(await init()).toMatchObject({ code: 4, err: expect.stringContaining("add --unproven") });
     expect(existsSync(folder.in("new"))).toBe(false);
     expect(await init("--unproven")).toMatchObject({ code: 0, err: expect.stringContaining("is unproven") });
@@ -180,10 +181,11 @@ describe("kv snapshot salvage with an older snapshot as --base", () => {
       () => truth.rotate(0).put("d", "7").writeData(3, { applied: 7 }),
       "it is from view 0, which ended at instance 6",
     ],
-  ])("falls back to a snapshot marked unproven and explains why if %s", async (_, writeData, why) => {
+  ])("writes nothing and explains why if %s", async (_, writeData, why) => {
     await writeData();
-    const remarks = [expect.stringContaining(why)];
-    expect(await salvaged("--base", base)).toMatchObject({ standing: "unproven", base: null, leftOut: 0, remarks });
+    expect(await salvage("--base", base)).toEqual({ code: 4, out: "", err: expect.stringContaining(why) });
+    expect(readdirSync(folder.path).sort()).toEqual(["base.qsnap", "c"]);
+    expect(await salvaged()).toMatchObject({ standing: "unproven", base: null, leftOut: 0 });
   });
 
   test("rejects a base that is truncated, unproven or from a different history", async () => {

@@ -35,14 +35,17 @@ const invalid = (why: RegExp) => ({ code: 2, out: "", err: expect.stringMatching
 describe("against kv snapshot verify, an attacker with f+1 retired keys of a former view", () => {
   const forge = () => early.put("owner", "mallory").writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
 
-  test("can forge a snapshot dated within that view, which verifies with a warning", async () => {
+  test("can forge a snapshot dated within that view, which verifies only with --former-view", async () => {
     await forge();
-    const { code, out, err } = await verify();
-    expect(code).toBe(0);
+    const refusal = /is not current: .* could have forged the file; .* --former-view\n$/;
+    const refused = { code: 4, out: expect.stringContaining("is NOT valid"), err: expect.stringMatching(refusal) };
+    expect(await verify()).toEqual(refused);
+    expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ valid: false });
+    const { code, out, err } = await verify("--former-view");
+    expect({ code, err }).toEqual({ code: 0, err: "" });
     expect(out).toContain("is valid, but only by former keys\n");
     expect(out).toContain("view       0, which ended 2030-01-01T00:00:05.000Z at instance 5; the newest known is 4\n");
     expect(out).toMatch(/signed by {2}replica 0 at 2, former key \w{8}\n {11}replica 1 at 2, former key/);
-    expect(err).toMatch(/^kv: warning: .* is not current: .* could have forged the file\n$/);
   });
 
   test("can deceive a verifier that knows no later view, but the output states that risk", async () => {
@@ -51,7 +54,7 @@ describe("against kv snapshot verify, an attacker with f+1 retired keys of a for
     const { code, out } = await verify("--current");
     expect(code).toBe(0);
     expect(out).toMatch(/known {6}only view 0, from .*\n +no replica was contacted; .* kv view show --cluster /);
-    expect((await kv(["snapshot", "verify", path])).out).toContain(
+    expect((await kv(["snapshot", "verify", path, "--any-cluster"])).out).toContain(
       "so replaced keys may be accepted; specify --cluster",
     );
   });
@@ -156,26 +159,31 @@ describe("kv snapshot verify on a genuine snapshot", () => {
   });
 });
 
-test("kv snapshot verify warns about a damaged membership history file, and --current fails without a usable one", async () => {
+test("kv snapshot verify fails with a damaged membership history file, or without a cluster file", async () => {
   await truth.writeSnapshot(path, { roots: { 0: 10, 1: 10 } });
   const views = `${keys.clusterPath}.views`;
   for (const bytes of [readFileSync(views).subarray(0, 100), Buffer.alloc(0)]) {
     writeFileSync(views, bytes);
-    expect(await verify()).toMatchObject({ code: 0, err: expect.stringMatching(/warning: .*views is unreadable/) });
-    expect(await verify("--current")).toEqual(invalid(/damaged or from another cluster/));
+    expect(await verify()).toEqual(invalid(/damaged or from another cluster/));
   }
-  expect(await kv(["snapshot", "verify", path, "--current"])).toEqual(invalid(/add --cluster FILE/));
+  for (const words of [
+    ["snapshot", "verify"],
+    ["init", "--dir", folder.in("new"), "--from-snapshot"],
+    ["audit", "check"],
+  ])
+    expect(await kv([...words, path])).toEqual(invalid(/cannot vouch for itself; add --cluster FILE/));
 });
 
-test("kv init warns about a snapshot signed by retired keys, and rejects one dated after its view ended", async () => {
-  const init = (dir: string) =>
-    kv(["init", "--dir", folder.in(dir), "--from-snapshot", path, "--cluster", keys.clusterPath]);
+test("kv init needs --former-view for a snapshot signed by retired keys, and rejects one dated after its view ended", async () => {
+  const init = (dir: string, ...flags: string[]) =>
+    kv(["init", "--dir", folder.in(dir), "--from-snapshot", path, "--cluster", keys.clusterPath, ...flags]);
   await early.writeSnapshot(path, { roots: { 0: 1, 1: 1 } });
-  expect(await init("warned")).toMatchObject({
+  expect(await init("former")).toMatchObject({ code: 4, err: expect.stringContaining("add --former-view") });
+  expect(await init("warned", "--former-view")).toMatchObject({
     code: 0,
     err: expect.stringContaining("is not current"),
   });
   await early.put("a", "b", { timestampMs: 2 * START_MS }).writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
-  expect(await init("refused")).toEqual(invalid(/which ended at instance 5/));
+  expect(await init("refused", "--former-view")).toEqual(invalid(/which ended at instance 5/));
   expect(readdirSync(folder.path).sort()).toEqual(["c", "s.qsnap", "warned"]);
 });

@@ -1,0 +1,49 @@
+/** What the replicas' reports ask of an operator. It decides between the exit codes 0 and 5 of `kv status`. */
+import { cutOff, isVoting } from "../../client/admin/serving.ts";
+import { credibleMaximum } from "../../client/requests/quorum.ts";
+import { weakQuorumOf } from "../../protocol/ordering/view.ts";
+import { type Alarm, LEVEL_ALARM, type ReportedStatus } from "../../protocol/status.ts";
+import { printableText } from "../terminal/text.ts";
+import type { ClusterStatus } from "./status-text.ts";
+
+/**
+ * The last three report a self-repair, and outlast it. While it runs, the replica does not vote; if it is stuck, the
+ * replica raises NOT_VOTING or DISK_FULL.
+ */
+const NOTICES: readonly string[] = [LEVEL_ALARM, "TIME_AHEAD", "REPAIRED", "ROLLED_BACK", "LOG_FILE_LOST"];
+
+function needsAction({ code, detail }: Alarm, { checkpoints }: ReportedStatus): boolean {
+  if (code !== "ROOT_MISMATCH") return !NOTICES.includes(code);
+  // Both sides raise it, and the side that a quorum confirms keeps it after the other has repaired itself.
+  const instance = Number(/after instance (\d+)/.exec(detail)?.[1] ?? Number.POSITIVE_INFINITY);
+  return (checkpoints?.confirmed?.instance ?? -1) < instance;
+}
+
+/** One phrase for each accused member, and for each member with alarms that need action. */
+export function listFaults({ replicas, verdicts = [] }: ClusterStatus): string[] {
+  const accused = verdicts.filter(({ verdict }) => verdict !== "disputed");
+  const alarmed = replicas.flatMap(({ replica, status }) => {
+    const codes = new Set(status?.alarms?.filter((alarm) => needsAction(alarm, status)).map(({ code }) => code));
+    return codes.size === 0 ? [] : printableText(`replica ${replica} has the alarm ${[...codes].join(", ")}`);
+  });
+  return [...accused.map(({ replica }) => `replica ${replica} is accused`), ...alarmed];
+}
+
+/** The highest instance that a correct member has executed. */
+export function credibleExecuted(cluster: ClusterStatus): number {
+  const executed = cluster.replicas.map(({ status }) => status?.executed ?? 0);
+  return credibleMaximum({ weakQuorum: weakQuorumOf(cluster) }, executed);
+}
+
+/** One phrase for each member that could not stand in for another, or has not yet executed the instance `reached`. */
+export function listAbsences(cluster: ClusterStatus, reached: number): string[] {
+  const isolated = cutOff(cluster.replicas, cluster);
+  return cluster.replicas.flatMap(({ replica, status, problem }) => {
+    if (!status) return printableText(`replica ${replica} gives no status (${problem})`);
+    // The first release reports no state.
+    const { state = "voting" } = status;
+    if (state !== "voting" || !isVoting(status)) return printableText(`replica ${replica} does not vote (${state})`);
+    if (isolated.includes(replica)) return `replica ${replica} reaches too few others`;
+    return status.executed < reached ? `replica ${replica} lags` : [];
+  });
+}

@@ -1,0 +1,68 @@
+// Tier: slow-unit
+/** `kv snapshot save` replaces a backup only with a snapshot that a quorum has confirmed. */
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import type { Doubt } from "../../../../apps/backup/index.ts";
+import { SnapshotCluster } from "../../../../cli/snapshot/cluster.ts";
+import { withVerified } from "../../../../cli/snapshot/verified.ts";
+import { folderPerTest, kv, testIo } from "../streams.ts";
+import { History, Keys } from "./histories.ts";
+
+const folder = folderPerTest();
+let keys: Keys;
+let path: string;
+
+beforeEach(async () => {
+  path = folder.in("backup.qsnap");
+  writeFileSync(path, "good");
+  keys = await Keys.create(folder.in("c"));
+});
+afterEach(() => vi.restoreAllMocks());
+
+function save(doubt: Doubt | null, words: readonly string[], value = "1") {
+  vi.spyOn(SnapshotCluster.prototype, "follow").mockResolvedValue(History.of(keys).chain);
+  vi.spyOn(SnapshotCluster.prototype, "save").mockImplementation(async ({ path: file }) => {
+    await History.of(keys)
+      .put("a", value)
+      .writeSnapshot(file, { roots: { 0: 1, 1: 1 } });
+    const { summary } = await withVerified(testIo(), { file, known: null }, (snapshot) => snapshot);
+    return { summary: { ...summary, standing: doubt === null ? "current" : "unconfirmed" }, doubt };
+  });
+  return kv(["snapshot", "save", ...words, "--cluster", keys.clusterPath, "-o", "json"]);
+}
+
+const kept = (): string[] => readdirSync(folder.path).filter((name) => name.endsWith(".unconfirmed"));
+
+test.each<[Doubt, string[]]>([
+  ["unconfirmed", []],
+  ["disputed", ["--stale"]],
+  ["split", ["--stale"]],
+])(
+  "a snapshot with the doubt %s and the options %j is kept next to the backup, and exits with 3",
+  async (doubt, flags) => {
+    const { code, out, err } = await save(doubt, [path, ...flags]);
+    const file = folder.in(kept()[0] ?? "");
+    expect([code, readFileSync(path, "utf8")]).toEqual([3, "good"]);
+    expect(JSON.parse(out)).toMatchObject({ file, standing: "unconfirmed" });
+    expect(err).toContain(file);
+    expect((await kv(["snapshot", "verify", file, "--cluster", keys.clusterPath])).code).toBe(0);
+  },
+);
+
+test("each unconfirmed state is kept once", async () => {
+  for (const value of ["1", "2", "1"]) await save("unconfirmed", [path], value);
+  expect(kept()).toHaveLength(2);
+});
+
+test("a pipe gets nothing of an unconfirmed snapshot", async () => {
+  expect(await save("unconfirmed", ["-"])).toMatchObject({ code: 3, out: "" });
+});
+
+test.each<[Doubt | null, string[], string]>([
+  [null, [], "current"],
+  ["unconfirmed", ["--stale"], "unconfirmed"],
+])("a snapshot with the doubt %s and the options %j replaces the backup as %s", async (doubt, flags, standing) => {
+  const { code, out } = await save(doubt, [path, ...flags]);
+  expect([code, JSON.parse(out).standing, kept()]).toEqual([0, standing, []]);
+  expect(readFileSync(path, "utf8")).not.toBe("good");
+});
