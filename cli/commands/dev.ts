@@ -19,7 +19,7 @@ import { isFree } from "../local/new-directory.ts";
 import { addressesOf, firstTaken } from "../local/ports.ts";
 import { exitText, lastLogMessage, type ReplicaExit, type ReplicaProcess } from "../local/replica-process.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
-import { type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
 import { addClusterOptions, createCluster, type InitOptions, sizesText, toleranceWarning } from "./init.ts";
 
@@ -75,7 +75,7 @@ async function existingOrNew(options: DevOptions, io: Io, command: Command): Pro
   }
   const choice = chooseCluster({ cluster: join(options.dir, "cluster.json") });
   const view = await knownView(choice);
-  if (!isNew) refuseOther(io, view, { options, command });
+  if (!isNew) refuseOther(view, choice.file, { options, command });
   const clients = choice.file.clients === "open" ? "open" : "listed";
   if (command.getOptionValueSource("clients") === "cli" && options.clients !== clients) {
     const why = `${options.dir} holds a cluster that was created with --clients ${clients}`;
@@ -86,10 +86,15 @@ async function existingOrNew(options: DevOptions, io: Io, command: Command): Pro
 }
 
 /** @throws QuorateError DIRECTORY_EXISTS if the cluster in the directory differs from the options */
-function refuseOther(io: Io, view: View, { options, command }: { options: DevOptions; command: Command }): void {
-  const ports = view.members.map(({ clientPort }) => clientPort);
+function refuseOther(
+  view: View,
+  file: ClusterFile,
+  { options, command }: { options: DevOptions; command: Command },
+): void {
+  const ports = [...file.members, ...view.members].map(({ clientPort }) => clientPort);
   if (command.getOptionValueSource("basePort") === "cli" && !ports.includes(options.basePort)) {
-    writeErr(io, `kv: note: --base-port is only for a new cluster; the cluster in ${options.dir} keeps its ports\n`);
+    const why = `the cluster in ${options.dir} keeps its ports`;
+    throw new QuorateError("DIRECTORY_EXISTS", `${why}; omit --base-port, or choose another directory with --dir`);
   }
   const asked = options.replicas ?? view.n;
   if (asked !== view.n) {

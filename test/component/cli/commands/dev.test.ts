@@ -27,8 +27,9 @@ test("kv dev creates no cluster if one of its ports is taken", async () => {
     const again = await kv([...dev.slice(0, -1), "9000"]);
     expect(again).toMatchObject({
       code: 2,
-      err: expect.stringMatching(/keeps its ports\n.*with --dir DIR --base-port/),
+      err: expect.stringMatching(/keeps its ports; omit --base-port/),
     });
+    expect((await kv([...dev, "--clients", "open"])).err).toContain("was created with --clients listed");
     expect(existsSync(dir)).toBe(true);
   } finally {
     server.close();
