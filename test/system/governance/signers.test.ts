@@ -52,8 +52,9 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
         expect(holder.sh("ls q")).toMatch(/^admin.pub\n/);
       }
       const files = made.map(({ partyFile }) => partyFile).join(" ");
-      const { fingerprint, settings } = await released(`party found ${files} --dir q`);
-      const found = `party found ${files} --no-quota --level ${settings.level}`;
+      // Alice's file is from the release that knows level 9.
+      const found = `party found ${files} --no-quota --level 9`;
+      const { fingerprint } = await alice.json(`${found} --dir ~/q`);
       expect((await bob.kv(`${found} --dir ~/q --clients none`)).err).toContain("cannot connect");
       for (const holder of [bob, carol, dave])
         expect(await holder.json(`${found} --dir ~/q`)).toMatchObject({ fingerprint });

@@ -13,6 +13,7 @@ import { CommandExit } from "../../../../cli/terminal/exit.ts";
 import { type RequestId, UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
+import { newCluster } from "../commands/fake-cluster.ts";
 
 const noProgress = { update: () => {}, end: () => {} };
 
@@ -168,4 +169,11 @@ describe("kv import", () => {
     store.fail = () => new TypeError("oops");
     await expect(store.import(many(3))).rejects.toThrow(TypeError);
   });
+});
+
+test("an empty input is refused, unless it is accepted as an export of no keys", async () => {
+  const { kv } = newCluster();
+  expect(await kv("import -", "")).toMatchObject({ code: 2, err: expect.stringContaining("the input is empty") });
+  expect(await kv("import - --allow-incomplete", "")).toMatchObject({ code: 0 });
+  expect(await kv("import -", (await kv("export")).out)).toMatchObject({ code: 0 });
 });
