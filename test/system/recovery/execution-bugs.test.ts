@@ -79,6 +79,7 @@ test.each(SPLITS.slice(0, SOAK ? undefined : 1))(
       expect(stdout).not.toMatch(/SPLIT|ROOT_MISMATCH/);
       return true;
     }, MINUTE);
+    expect(await cluster.kv(["status", "--check", "--wait", "1m"])).toMatchObject({ code: 0 });
 
     const after = await cluster.connect();
     await after.put("new", "v");

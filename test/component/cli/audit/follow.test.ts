@@ -193,6 +193,9 @@ describe("kv audit follow", () => {
     expect(audited.files).toEqual(["00000001.qlog", "00000001.qsnap"]);
     expect(await audited.check()).toMatchObject({ code: 0, changes: 1, executed: [{ after: { instance: 6 } }] });
     expect((await kv(["audit", "log", audited.directory])).err).toContain("the archive begins after revision 4");
+    const logFrom = async (revision: string) =>
+      (await kv(["audit", "log", audited.directory, "--from-revision", revision])).code;
+    expect([await logFrom("4"), await logFrom("5")]).toEqual([1, 0]);
   });
 
   it("fails with NOT_PERMITTED when the replicas refuse its key", async () => {

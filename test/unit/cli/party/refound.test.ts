@@ -210,6 +210,13 @@ describe("kv party found --from-snapshot", () => {
     expect((await refound("alice")).err).toMatch(/is from view 0, but the cluster has reached view 1/);
   });
 
+  test("lists only the signers that are still members as keys of the newest view", async () => {
+    await truth.writeSnapshot(path, { roots: { 0: truth.last, 1: truth.last, 2: truth.last } });
+    truth.rotate(0).publishViews();
+    const { out } = await refound("alice");
+    expect(out).toMatch(/by keys of view 1 .*\n +replica 1 at .*\n +replica 2 at .*\nnot proven/);
+  });
+
   test("requires --former-view for a snapshot signed by retired keys, or if the membership history is damaged", async () => {
     truth.rotate(0, 1).publishViews();
     await expectRefused(4, /is not current.* add --former-view/, "--unproven");
