@@ -25,6 +25,7 @@ function moveCommand(io: Io): Command {
   return settingCommand("move")
     .description("transfer leadership to another replica without losing requests")
     .addArgument(new Argument("<id>", "id of the new leader").argParser(integerIn({ min: 0, max: 65_535 })))
+    .option("--force", "move even if too few members are running to complete a leader change")
     .addHelpText(
       "after",
       helpTail({

@@ -71,7 +71,7 @@ export function nameOption(whose: string): Option {
 export function forceOption(): Option {
   return new Option(
     "--force",
-    "allow risky changes: non-standard steps, a party with two administrator keys or more than f replicas, an unnamed administrator or replica, a removal at f = 0, or a stop that may be permanent; with --yes, also skips the prompt before a stop",
+    "allow risky changes: non-standard steps, a party with two administrator keys or more than f replicas, an unnamed administrator or replica, a removal at f = 0, or a stop of the cluster",
   );
 }
 

@@ -2,8 +2,7 @@
  * The sequence of every administrative change: review, consent, sign, check again, deliver. A route supplies the
  * wording, the signing and the delivery, and cannot skip a check.
  *
- * If the change would stop the cluster, a user at a terminal is asked even with `--yes`. Without a terminal there is
- * only a warning, so scripts keep working. A stop that may be permanent needs `--force`.
+ * A change that would stop the cluster needs `--force`.
  */
 import { askerOf } from "../../client/admin/admin-port.ts";
 import { MemberRequests } from "../../client/admin/member-requests.ts";
@@ -29,6 +28,8 @@ import { warningsText } from "./text.ts";
 
 const STRANDS =
   "this change could stop the cluster permanently; wait until kv status shows that the absent members vote, or replace them; for a new replica, repeat the command that invites it; to proceed anyway, add --force";
+const STOP =
+  "this change would stop the cluster; start the absent members first, or correct the address; to proceed anyway, add --force";
 
 /** A command's connection, and the key that it uses. */
 export interface Contact {
@@ -117,9 +118,8 @@ async function requireConsent({ io, options }: Command, shown: Shown): Promise<v
   const { warnings = [], review, summary = "", asks } = shown;
   if (has(warnings, STRANDS_CLUSTER) && !force) throw new QuorateError("REFUSED", STRANDS, { reason: STRANDS_CLUSTER });
   const stops = has(warnings, STOPS_CLUSTER);
-  // With stderr redirected, the prompt would be invisible.
-  const insists = stops && io.stdin.isTTY && io.stderr.isTTY && !(yes && force);
-  if (!insists && (!asks || yes)) return;
+  if (stops && !force) throw new QuorateError("REFUSED", STOP, { reason: STOPS_CLUSTER });
+  if (!asks || yes) return;
   await ask(io, review ? [] : [summary, ...(stops ? [STOPS] : [])], shown);
 }
 

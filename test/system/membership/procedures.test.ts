@@ -290,7 +290,7 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     await m2.serve(undefined, { QUORATE_LISTEN_HOST: "127.0.1.3" });
     await admin.seesVoters(5);
     await m3.stop("SIGKILL");
-    const { stderr } = await admin.run("kv view set-address 2 --host 127.0.1.9 --timeout 10s");
+    const { stderr } = await admin.run("kv view set-address 2 --host 127.0.1.9 --timeout 10s --force");
     const [, advice = ""] =
       /would stop the cluster.*replica 2 .*replica 3 .*: (kv view set-addresses .*)/.exec(stderr) ?? [];
     expect(advice, stderr).not.toBe("");

@@ -1,5 +1,5 @@
 // Tier: component
-/** Warnings and confirmation prompts before a change that would stop the cluster, on fake replicas. */
+/** Warnings and refusals before a change that would stop the cluster, on fake replicas. */
 import { writeFileSync } from "node:fs";
 import { PassThrough } from "node:stream";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -37,17 +37,16 @@ const kv = (line: string, answer?: string) =>
 const WARNING = /warning: this change would stop the cluster.*Absent: .*replica 3 /;
 
 test.each([
-  ["proceeds with --yes in a script", "--yes", undefined, 1],
-  ["prompts on a terminal despite --yes", "--yes", "no", 0],
-  ["proceeds once confirmed on a terminal", "--yes", "yes", 1],
-  ["still prompts with --force alone", "--force", "no", 0],
-  ["proceeds without a prompt with --yes --force", "--yes --force", "no", 1],
+  ["refuses with --yes in a script", "--yes", undefined, 4],
+  ["refuses on a terminal", "--yes", "yes", 4],
+  ["still prompts with --force alone", "--force", "no", 2],
+  ["proceeds without a prompt with --yes --force", "--yes --force", "no", 0],
 ])(
   "kv view set-address warns if the change would pause a cluster with a member down, and %s",
-  async (_, flags, answer, view) => {
+  async (_, flags, answer, exit) => {
     const { code, err } = await kv(`view set-address 2 --peer-port 7099 ${flags}`, answer);
     expect(err).toMatch(WARNING);
-    expect([code, cluster.view.id]).toEqual([view === 1 ? 0 : 2, view]);
+    expect([code, cluster.view.id]).toEqual([exit, exit === 0 ? 1 : 0]);
   },
 );
 
@@ -92,7 +91,7 @@ test.each([
 
 test.each([
   ["set-f 0", undefined, 4],
-  ["set-address 2 --peer-port 7099", "no", 2],
+  ["set-address 2 --peer-port 7099", "no", 4],
 ])("kv view %s notices a member that stops while a signer is asked", async (change, answer, exit) => {
   const { signKey, signSeed } = await readIdentityFile(folder.in("admin.key"));
   const sign = async (message: Uint8Array) => {
@@ -111,8 +110,8 @@ test("kv view set-address for a member that is down does not warn that the chang
   expect([code, err]).toEqual([0, expect.not.stringContaining("would stop")]);
 });
 
-test("kv leader move asks for confirmation if a quorum is up but too few members for a leader change", async () => {
+test("kv leader move is refused if a quorum is up but too few members for a leader change", async () => {
   await kv("view set-f 0 --yes --force");
   const { code, err } = await kv("leader move 1", "no");
-  expect([code, err]).toEqual([2, expect.stringMatching(WARNING)]);
+  expect([code, err]).toEqual([4, expect.stringMatching(WARNING)]);
 });
