@@ -38,7 +38,7 @@ export type { ConnectionOptions, ServiceConnectionOptions } from "./open.ts";
 export type { Mirror } from "./proofs/mirror.ts";
 export type * from "./proofs/mirror-types.ts";
 export type { Receipt, ReceiptOptions } from "./proofs/receipt-types.ts";
-export type { VerifyOptions } from "./proofs/trust.ts";
+export type { VerifyOptions, VerifyReceiptOptions } from "./proofs/trust.ts";
 export type {
   ReceiptChange,
   ReceiptDelete,

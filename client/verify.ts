@@ -8,7 +8,7 @@ export type { ClusterFile } from "../protocol/membership/cluster.ts";
 export { connectMirror } from "./proofs/connect-mirror.ts";
 export type { Mirror } from "./proofs/mirror.ts";
 export type * from "./proofs/mirror-types.ts";
-export type { VerifyOptions } from "./proofs/trust.ts";
+export type { VerifyOptions, VerifyReceiptOptions } from "./proofs/trust.ts";
 export type {
   ReceiptChange,
   ReceiptDelete,

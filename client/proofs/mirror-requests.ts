@@ -20,7 +20,7 @@ export function invalid(message: string): QuorateError {
 
 /** Rejects unknown options: a misspelt `minRevision` would silently weaken a read. */
 export function refuseOthers(options: object): void {
-  const [name] = Object.keys(options);
+  const [name] = Object.entries(options).find(([, value]) => value !== undefined) ?? [];
   if (name !== undefined) throw invalid(`the option ${quoted(name)} is not supported by this mirror call`);
 }
 

@@ -6,8 +6,9 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import { decodeChain, ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Trust } from "../../protocol/proofs/verify.ts";
+import { CALL } from "../base/options.ts";
 
-/** Options of `verifyReceipt()`. */
+/** What a verifier trusts. */
 export interface VerifyOptions {
   /** The text of `cluster.json`, or its parsed content. Not its path. */
   readonly cluster: string | ClusterFile;
@@ -17,10 +18,18 @@ export interface VerifyOptions {
   readonly views?: Uint8Array | null | undefined;
 }
 
+/** Options of `verifyReceipt()`. */
+export interface VerifyReceiptOptions extends VerifyOptions {
+  /** Accepts a receipt that relies on retired keys, which anyone who kept them could have forged. False by default. */
+  readonly formerView?: boolean | undefined;
+}
+
 /** @throws QuorateError CONFIG_INVALID */
 export function trustOf(crypto: Crypto, { cluster, views, ...others }: VerifyOptions): Trust {
   // Ignoring a misspelt `views` would make retired keys valid again.
-  const [unknown] = Object.keys(others);
+  const unknown = Object.entries(others).find(
+    ([name, value]) => value !== undefined && !Object.hasOwn(CALL, name),
+  )?.[0];
   if (unknown !== undefined) {
     throw new QuorateError("CONFIG_INVALID", `there is no option "${unknown}"; the options are cluster and views`);
   }

@@ -8,6 +8,7 @@ import { encodeChain } from "../../protocol/membership/view-chain.ts";
 import { withRepaired } from "../../protocol/proofs/mailed.ts";
 import { inRanges, type NoteEntry } from "../../protocol/proofs/note.ts";
 import { parseReceipt, type ReceiptParts } from "../../protocol/proofs/receipt.ts";
+import { refusal } from "../../protocol/proofs/refusal.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { type CheckedNote, checkNote, type Trust, withQuorum } from "../../protocol/proofs/verify.ts";
 import { keyOf, textOfKey } from "../base/arguments.ts";
@@ -83,8 +84,8 @@ export interface VerifiedReceipt {
   /** The newest view that `views` or the receipt shows. */
   readonly newestView: number;
   /**
-   * True if more than f signers still have the same keys in the newest view. If false, the receipt relies on retired
-   * keys.
+   * True if more than f signers still have the same keys in the newest view. It is false only with the option
+   * `formerView`.
    */
   readonly current: boolean;
   /** All views up to `newestView`, for the option `views` of later calls. */
@@ -98,7 +99,11 @@ export interface VerifiedReceipt {
 }
 
 /** @throws QuorateError RECEIPT_INVALID */
-export function verifiedReceipt(trust: Trust, saved: string | Uint8Array): VerifiedReceipt {
+export function verifiedReceipt(
+  trust: Trust,
+  saved: string | Uint8Array,
+  { formerView = false } = {},
+): VerifiedReceipt {
   if (typeof saved !== "string" && !isBytes(saved)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
@@ -107,7 +112,11 @@ export function verifiedReceipt(trust: Trust, saved: string | Uint8Array): Verif
   }
   return withRepaired(saved, (text) => {
     const parts = parseReceipt(text);
-    return receiptOf(trust.crypto, checkNote(trust, parts), parts);
+    const receipt = receiptOf(trust.crypto, checkNote(trust, parts), parts);
+    if (receipt.current || formerView) return receipt;
+    const why =
+      "the receipt relies on keys that the cluster has retired, so anyone who kept those keys could have forged it";
+    throw refusal("NOT_CURRENT", `${why}; to accept it, pass formerView: true`);
   });
 }
 

@@ -1,6 +1,6 @@
 /** `verifyReceipt` with Node's native cryptography, which is much faster. */
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { trustOf, type VerifyOptions } from "./trust.ts";
+import { trustOf, type VerifyReceiptOptions } from "./trust.ts";
 import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";
 
 /**
@@ -9,6 +9,7 @@ import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";
  * @throws QuorateError RECEIPT_INVALID, with the cause in `detail.reason`; CONFIG_INVALID for a wrong `cluster` or
  *   `views`
  */
-export function verifyReceipt(text: string | Uint8Array, options: VerifyOptions): VerifiedReceipt {
-  return verifiedReceipt(trustOf(nodeCrypto, options), text);
+export function verifyReceipt(text: string | Uint8Array, options: VerifyReceiptOptions): VerifiedReceipt {
+  const { formerView = false, ...trusted } = options;
+  return verifiedReceipt(trustOf(nodeCrypto, trusted), text, { formerView });
 }

@@ -159,7 +159,7 @@ export class Askers {
     const { clock } = this.#world;
     const commands = new Commands(kv.service, { clock, orderedReads: false, consistency: "linearizable" });
     const { text, evidence } = await takeReceipt(commands, new Scope(utf8), { timeoutMs: TIMEOUT_MS, ...options });
-    const { entries, revision } = verifiedReceipt(this.#trust, text);
+    const { entries, revision } = verifiedReceipt(this.#trust, text, { formerView: true });
     if (
       entries.some((entry) => entry.type === "put" && entry.valueBytes === null) ||
       revision !== (options.revision ?? revision)
@@ -186,7 +186,7 @@ export class Askers {
     const { timeMs } = await kv.now({ timeoutMs: TIMEOUT_MS });
     const question = { kind: "tree", ranges: [this.#tree()], timeMs: timeMs - (timeMs % SECOND_MS) } as const;
     const collected = await collectNote(kv.service, question, { timeoutMs: TIMEOUT_MS });
-    verifiedReceipt(this.#trust, collectedText(this.#world.crypto, collected));
+    verifiedReceipt(this.#trust, collectedText(this.#world.crypto, collected), { formerView: true });
     this.#world.trace.count("proofs: heads verified");
   }
 

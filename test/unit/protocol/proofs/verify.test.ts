@@ -235,8 +235,15 @@ describe("forged receipts", () => {
       for (const forged of [later, ofOwnView]) expect(verifyReceipt(forged, { cluster: real.file }).current).toBe(true);
     });
 
-    it("can forge receipts dated within that view, but they are not reported as current", () => {
-      expect(verifyReceipt(within, known)).toMatchObject({ current: false, view: 0, newestView: 2 });
+    it("can forge receipts dated within that view, but they are refused, unless a former view is accepted", () => {
+      expect(() => verifyReceipt(within, known)).toThrow(
+        expect.objectContaining({ detail: { reason: "NOT_CURRENT" } }),
+      );
+      expect(verifyReceipt(within, { ...known, formerView: true })).toMatchObject({
+        current: false,
+        view: 0,
+        newestView: 2,
+      });
     });
 
     it("cannot sign for a time after the end of the view", () => {
