@@ -6,7 +6,7 @@ import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypt
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
 import { Administration } from "./admin/administration.ts";
-import { checkOptions, type Known } from "./base/options.ts";
+import { checkOptions, checkSurplus, invalidCall, isRecord, type Known, kindOf } from "./base/options.ts";
 import type { Transport } from "./base/ports.ts";
 import { readClusterFile, readIdentityFile, readOrCreateKeyFile } from "./files/identity-file.ts";
 import { addressesBeside, viewFile, viewsBeside } from "./files/view-file.ts";
@@ -65,6 +65,8 @@ export interface ConnectOptions<T> extends ConnectionOptions<T>, Files {}
  * ```
  */
 export async function connect<T = string>(options: ConnectOptions<T>): Promise<Kv<T>> {
+  // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
+  checkSurplus("connect", arguments[1], "put all options into one object");
   checkOptions("connect", options, { ...KV_OPTIONS, ...OWN });
   const keyFile = (path: string): Promise<Identity> => readOrCreateKeyFile(path, newIdentity);
   return open({ ...options, ...(await endsOf(options)), keyFile, trace: CALLS });
@@ -101,6 +103,10 @@ function viewsFor({
 
 async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pick<ServiceConnectionOptions, "views">> {
   const { cluster, identity, transport, secure } = options;
+  if (typeof cluster !== "string" && !isRecord(cluster))
+    throw invalidCall("connect", `expects the path or the content of cluster.json as cluster, not ${kindOf(cluster)}`);
+  // It may come from a failed lookup, and the default key has all rights.
+  if (identity === null) throw invalidCall("connect", "got null as identity; omit it to use client.key");
   const path = typeof cluster === "string" ? cluster : null;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
   const keys = identity ?? (path === null ? undefined : join(dirname(path), "client.key"));

@@ -2,7 +2,7 @@
 
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { findLoss } from "./json-loss.ts";
+import { findDropped, findLoss, hasRoundedInteger } from "./json-loss.ts";
 import { checkOptions } from "./options.ts";
 import { sameValue } from "./same-value.ts";
 
@@ -84,9 +84,9 @@ export const bytes: Codec<Uint8Array> = {
 
 /**
  * JSON. A write fails if JSON cannot hold its value, as with a `Map`, `NaN` or a promise. With a schema, values are
- * checked when they are written and when they are read. A write then also fails if the schema cannot read it back, or
- * would transform it a second time, unless `checkRoundTrip` is false. Without a schema, nothing checks that values have
- * type `T`.
+ * checked when they are written and when they are read. A write then also fails if the schema cannot read it back,
+ * would drop a field, or would transform it a second time, unless `checkRoundTrip` is false. Without a schema, nothing
+ * checks that values have type `T`.
  *
  * @example
  * ```ts
@@ -119,11 +119,17 @@ export function json<T>(
   const codec: Codec<T> = {
     name: "json",
     encode(value) {
-      const text = jsonOf(checked(value, "INVALID_ARGUMENT"));
+      const kept = checked(value, "INVALID_ARGUMENT");
+      const text = jsonOf(kept);
       if (schema && options?.checkRoundTrip !== false) {
         const read = jsonOf(readBack(() => checked(JSON.parse(text), "DECODE_FAILED")));
         // The second transform may also undo the first.
         if (!sameJson(read, text) && !sameJson(read, JSON.stringify(value) ?? "null")) throw changesAgain("schema");
+        const dropped = findDropped(value, kept);
+        if (dropped) {
+          const todo = "remove it, let the schema keep it, or set checkRoundTrip to false";
+          throw new QuorateError("INVALID_ARGUMENT", `the schema would drop ${placeOf(dropped)}; ${todo}`);
+        }
       }
       return utf8Bytes(text);
     },
@@ -136,6 +142,11 @@ export function json<T>(
       } catch (cause) {
         throw new QuorateError("DECODE_FAILED", "the value is not JSON; read it with kv.withCodec(bytes)", {}, cause);
       }
+      if (hasRoundedInteger(text))
+        throw new QuorateError(
+          "DECODE_FAILED",
+          "the value has an integer that JavaScript would round; read it as text",
+        );
       return checked(value, "DECODE_FAILED");
     },
   };

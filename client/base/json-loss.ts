@@ -1,4 +1,4 @@
-/** Finds what `JSON.stringify` would drop or replace without an error, such as a Map, NaN or a promise. */
+/** Finds what JSON or a schema would drop or replace without an error, such as a Map, NaN or an unknown field. */
 import { isRecord, kindOf } from "./options.ts";
 
 export interface Loss {
@@ -31,6 +31,30 @@ export function findLoss(given: unknown): Loss | null {
     if (loss) return { path: [name, ...loss.path], what: loss.what };
   }
   return null;
+}
+
+/** The path of a field that `given` has, and that a schema has left out of `kept`. */
+export function findDropped(given: unknown, kept: unknown): PropertyKey[] | null {
+  if (given === kept || typeof given !== "object" || typeof kept !== "object" || !given || !kept) return null;
+  if (Array.isArray(given) !== Array.isArray(kept) || "toJSON" in given) return null;
+  for (const [name, field] of Object.entries(given)) {
+    if (field !== undefined && !(name in kept)) return [name];
+    const path = findDropped(field, Reflect.get(kept, name));
+    if (path) return [name, ...path];
+  }
+  return null;
+}
+
+/** True if the JSON text has an integer that `JSON.parse` rounds, such as an id of 64 bits. */
+export function hasRoundedInteger(text: string): boolean {
+  if (!/\d{16}/.test(text)) return false;
+  // Without its escapes, a string is a simple pattern that needs no backtracking.
+  for (const [token] of text.replace(/\\./g, "").matchAll(/"[^"]*"|[\d.eE+-]+/g)) {
+    if (!/^-?\d{16,}$/.test(token)) continue;
+    const number = Number(token);
+    if (`${number}` !== token && !(Number.isFinite(number) && `${BigInt(number)}` === token)) return true;
+  }
+  return false;
 }
 
 /** Also for an object of another realm. */

@@ -12,6 +12,12 @@ export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
 
 export const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
 
+/** The text "false", as from a variable or a URL, would switch these on. */
+const FLAGS = new Set([
+  ..."ifAbsent reverse keysOnly stamps timeLeft initial puts deletes previous progress ordered".split(" "),
+  ..."orderedReads secure signed force finish dropOldClients shared compare checkRoundTrip".split(" "),
+]);
+
 export const USE_COMPARE = "in a transaction, pass conditions to if(), such as compare(key).missing()";
 
 export function invalidCall(call: string, text: string): QuorateError {
@@ -28,8 +34,14 @@ export function checkOptions<O extends object>(call: string, options: O, known: 
     throw invalidCall(call, `expects an object, not ${kindOf(options)}`);
   }
   for (const name in options) {
-    if (Object.hasOwn(known, name) || Object.hasOwn(CALL, name) || options[name] === undefined) continue;
-    throw invalidCall(call, `has no option ${JSON.stringify(name)}; ${adviceFor(call, name, Object.keys(known))}`);
+    const value = options[name];
+    if (value === undefined) continue;
+    if (!Object.hasOwn(known, name) && !Object.hasOwn(CALL, name))
+      throw invalidCall(call, `has no option ${JSON.stringify(name)}; ${adviceFor(call, name, Object.keys(known))}`);
+    if (typeof value !== "string") continue;
+    if (FLAGS.has(name)) throw invalidCall(call, `expects true or false for ${name}, not text`);
+    if (name === "consistency" && value !== "local" && value !== "linearizable")
+      throw invalidCall(call, 'expects "linearizable" or "local" for consistency');
   }
 }
 

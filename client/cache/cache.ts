@@ -12,7 +12,7 @@ import { countOf, numberOf, timeoutOf } from "../base/arguments.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import type { CallOptions, Entry } from "../base/kv-types.ts";
-import { CALL, checkOptions } from "../base/options.ts";
+import { CALL, checkOptions, invalidCall, kindOf } from "../base/options.ts";
 import { levelTooLow } from "../base/results.ts";
 import { emitWarning } from "../base/warning.ts";
 import type { Commands } from "../commands/commands.ts";
@@ -111,6 +111,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
 
   /** Returns the entry, or null if the key is absent, invalid or outside the range. Do not modify the value. */
   get(key: string): Entry<T> | null {
+    if (typeof key !== "string") throw invalidCall("cache.get", `expects a string, not ${kindOf(key)}`);
     return this.#held.get(key)?.entry ?? null;
   }
 

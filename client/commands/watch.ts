@@ -23,11 +23,25 @@ import type { Change, Progress, RevisionChanges, WatchOptions } from "./watch-ty
 /** How many previous entries are fetched at once; few, because each may be large. */
 const TOLD_AT_ONCE = 64;
 
+/**
+ * Reads the revision after which a watch without a position begins. A generator would do so only when its loop starts,
+ * and miss what was written since the call.
+ */
+export function beginWatch(commands: Commands, scope: Scope<unknown>, options: WatchOptions): Begun {
+  if (options.fromRevision !== undefined || options.initial) return undefined;
+  const begun = (async () => await newest(commands, rangeOf(scope, options), options.signal))();
+  // The loop reports a failure.
+  begun.catch(() => undefined);
+  return begun;
+}
+
+type Begun = Promise<number> | undefined;
+
 export async function* watch<T, O extends WatchOptions>(
   commands: Commands,
   scope: Scope<T>,
   options: O,
-  { endsRevisions = false } = {},
+  { endsRevisions = false, begun }: { readonly endsRevisions?: boolean; readonly begun?: Begun } = {},
 ): AsyncGenerator<Change<T, O>, void, undefined> {
   const { puts = true, deletes = true, keysOnly = false, progress = false, fromRevision, onInvalid, signal } = options;
   if (!puts && !deletes)
@@ -35,7 +49,10 @@ export async function* watch<T, O extends WatchOptions>(
   if (options.initial) checkInitial(options);
   const range = rangeOf(scope, options);
   const stamps = needsStamps(options);
-  const after = fromRevision === undefined ? await newest(commands, range, signal) : before(fromRevision);
+  const after =
+    fromRevision === undefined
+      ? await (begun ? unlessAborted(begun, signal) : newest(commands, range, signal))
+      : before(fromRevision);
   const awaitsStamps = stamps && !(await hasStamps(commands, { signal }));
   const source = new WatchSource(
     commands,
@@ -97,6 +114,13 @@ export async function* watch<T, O extends WatchOptions>(
   yield* watch(commands, scope, options);
 }
 
+function unlessAborted<R>(work: Promise<R>, signal: AbortSignal | undefined): Promise<R> {
+  return new Promise((resolve, reject) => {
+    const forget = onAbort(signal, () => reject(aborted(signal)));
+    work.finally(forget).then(resolve, reject);
+  });
+}
+
 /** Adds what the error of a watch lacks: the writer of an invalid value, or the oldest revision. */
 async function explain(
   commands: Commands,
@@ -120,6 +144,7 @@ export async function* watchRevisions<T, O extends WatchOptions>(
   commands: Commands,
   scope: Scope<T>,
   options: O,
+  begun?: Begun,
 ): AsyncGenerator<RevisionChanges<T, O>, void, undefined> {
   // The existing keys would be one group of unbounded size.
   if (options.initial)
@@ -131,7 +156,7 @@ export async function* watchRevisions<T, O extends WatchOptions>(
     changes = [];
     return withJson(own) as unknown as RevisionChanges<T, O>;
   };
-  for await (const told of watch(commands, scope, options, { endsRevisions: true })) {
+  for await (const told of watch(commands, scope, options, { endsRevisions: true, begun })) {
     const change = told as Change<T> | Progress;
     const isNew = change.revision > revision;
     if (changes.length > 0 && (isNew || change.type === "progress")) yield group();

@@ -19,7 +19,7 @@ import type {
   UpdateOptions,
   WriteOptions,
 } from "../base/kv-types.ts";
-import { CALL, checkOptions, type Known, kindOf } from "../base/options.ts";
+import { CALL, checkOptions, checkSurplus, type Known, kindOf } from "../base/options.ts";
 import type { CacheOptions } from "../cache/cache-types.ts";
 import type { Operation, PageOperationOptions } from "../commands/txn-types.ts";
 import type { WatchOptions } from "../commands/watch-types.ts";
@@ -141,7 +141,9 @@ const OPTIONS = {
   "op.count": { ...BOUNDS, revision: true },
 } as const;
 
-export function checkCall(method: keyof typeof OPTIONS, options: object): void {
+/** `surplus` is the argument after the options. @throws QuorateError INVALID_ARGUMENT */
+export function checkCall(method: keyof typeof OPTIONS, options: object, surplus?: unknown): void {
+  if (surplus !== undefined) checkSurplus(method, surplus, "put all options into one object");
   checkOptions<object>(method, options, OPTIONS[method]);
 }
 

@@ -1,4 +1,5 @@
 /** `Kv`: the SDK's interface to the key-value store (docs/guides/sdk.md). */
+// biome-ignore-all lint/complexity/noArguments: a parameter for a surplus argument would change the public signature.
 
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -37,12 +38,13 @@ import type {
   Written,
 } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
-import { checkSurplus } from "../base/options.ts";
+import { checkSurplus, invalidCall, kindOf } from "../base/options.ts";
+import { ownCopy } from "../base/own-copy.ts";
 import { deletedOf, writtenOf } from "../base/results.ts";
 import { getEntry, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "../commands/history.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
 import { nowOf } from "../commands/stamps.ts";
-import { watch } from "../commands/watch.ts";
+import { beginWatch, watch } from "../commands/watch.ts";
 import type { Change, Deletion, KeyPut, Put, WatchOptions } from "../commands/watch-types.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
 import { Leadership, Lock, type LockOptions } from "../locking/lock.ts";
@@ -108,6 +110,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   namespace(prefix: Key): Kv<T> {
+    if (arguments.length === 2) throw invalidCall("namespace", "takes one prefix; join its parts, or chain the calls");
     return new Kv({ ...this.#parts, scope: this.#parts.scope.namespace(prefix) });
   }
 
@@ -141,7 +144,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
-    checkCall("put", options);
+    checkCall("put", options, arguments[3]);
     const { commands, scope, expiring } = this.#parts;
     const put = () => scope.put(key, value, options);
     if (options.ttl === undefined && !options.keepTtl) return commands.write(options, put, writtenOf);
@@ -177,6 +180,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
     options: Shared<GetOptions> = {},
   ): Promise<{ -readonly [I in keyof K]: Entry<T> | null }> {
     checkCall("getMany", options);
+    if (!Array.isArray(keys)) throw invalidCall("getMany", `expects an array of keys, not ${kindOf(keys)}`);
     const { commands, scope } = this.#parts;
     return (await getMany(commands, scope, keys, options)) as { -readonly [I in keyof K]: Entry<T> | null };
   }
@@ -190,7 +194,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
-    checkCall("delete", options);
+    checkCall("delete", options, arguments[2]);
     const { commands, scope } = this.#parts;
     const command = () => ({ type: "delete", key: scope.key(key), ifRevision: conditionOf(options) }) as const;
     return commands.write(options, command, deletedOf);
@@ -208,7 +212,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async deletePrefix(prefix: Key, options: WriteOptions = {}): Promise<DeletedRange> {
-    checkCall("deletePrefix", options);
+    checkCall("deletePrefix", options, arguments[2]);
     return deletePrefix(this.#parts.commands, this.#parts.scope, prefix, options);
   }
 
@@ -222,9 +226,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async cas(key: Key, options: CasOptions<T>): Promise<Swap> {
-    // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
-    checkSurplus("cas", arguments[2], "put all options into the object with expect and value");
-    checkCall("cas", options);
+    checkCall("cas", options, arguments[2]);
     return cas(this.#parts, key, options);
   }
 
@@ -244,8 +246,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
     change: (value: T | null) => T | Promise<T>,
     options: UpdateOptions = {},
   ): Promise<Updated<T>> {
-    checkCall("update", options);
-    return update({ kv: this, commands: this.#parts.commands }, key, change, options);
+    checkCall("update", options, arguments[3]);
+    return update({ kv: this, commands: this.#parts.commands }, ownCopy(key), change, options);
   }
 
   /**
@@ -295,7 +297,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   page(options?: Shared<PageOptions> & { keysOnly?: false | undefined }): Promise<Page<Entry<T>>>;
   page(options?: Shared<PageOptions>): Promise<Page<KeyEntry | Entry<T>>>;
   async page(options: PageOptions = {}): Promise<Page<KeyEntry | Entry<T>>> {
-    checkCall("page", options);
+    checkCall("page", options, arguments[1]);
     return readPage(this.#parts.commands, this.#parts.scope, options);
   }
 
@@ -312,9 +314,10 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   range(options?: Shared<ScanOptions> & { keysOnly?: false | undefined }): AsyncGenerator<Entry<T>, void, undefined>;
   range(options?: Shared<ScanOptions>): AsyncGenerator<KeyEntry | Entry<T>, void, undefined>;
   range(options: ScanOptions = {}): AsyncGenerator<KeyEntry | Entry<T>, void, undefined> {
-    checkCall("range", options);
+    checkCall("range", options, arguments[1]);
     const { commands, scope } = this.#parts;
-    return cancellable(options.signal, (signal) => readRange(commands, scope, { ...options, signal }));
+    const given = ownCopy({ ...options });
+    return cancellable(given.signal, (signal) => readRange(commands, scope, { ...given, signal }));
   }
 
   /**
@@ -326,7 +329,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async count(options: CountOptions = {}): Promise<number> {
-    checkCall("count", options);
+    checkCall("count", options, arguments[1]);
     return countKeys(this.#parts.commands, this.#parts.scope, options);
   }
 
@@ -366,7 +369,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   txn(): Txn<T> {
-    // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
     checkSurplus("txn", arguments[0], "pass conditions to if(), operations to do() and options to commit()");
     return new Txn(this.#parts, { conditions: [], success: [], failure: [] });
   }
@@ -580,9 +582,11 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   watch<const O extends WatchOptions = Record<never, never>>(
     options?: O,
   ): AsyncGenerator<Change<T, O>, void, undefined> {
-    checkCall("watch", options ?? {});
+    checkCall("watch", options ?? {}, arguments[1]);
     const { commands, scope } = this.#parts;
-    return cancellable(options?.signal, (signal) => watch<T, O>(commands, scope, { ...(options as O), signal }));
+    const given = { ...(options as O) };
+    const begun = beginWatch(commands, scope, given);
+    return cancellable(given.signal, (signal) => watch<T, O>(commands, scope, { ...given, signal }, { begun }));
   }
 
   /**

@@ -3,6 +3,7 @@
 import type { Bounds, ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
 import { checkSurplus, USE_COMPARE } from "../base/options.ts";
+import { ownCopy } from "../base/own-copy.ts";
 import { deletionBounds } from "../commands/deletion-bounds.ts";
 import type {
   Condition,
@@ -45,22 +46,31 @@ export interface Comparable {
  * ```
  */
 export function compare(of: Key | Bounds): Comparable {
+  // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
+  checkSurplus("compare", arguments[1], "it takes one key, or one object with prefix, or from and to");
+  const own = ownCopy(of);
   const number =
     (target: "createRevision" | "modRevision" | "version") =>
-    (relation: Relation, operand: bigint): Condition<never> => ({ of, target, relation, operand });
+    (relation: Relation, operand: bigint): Condition<never> => ({ of: own, target, relation, operand });
   return {
-    value: (relation, operand) => ({ of, target: "value", relation, operand }),
+    value: (relation, operand) => ({ of: own, target: "value", relation, operand: ownCopy(operand) }),
     createRevision: number("createRevision"),
     modRevision: number("modRevision"),
     version: number("version"),
     lease: (relation, lease) => ({
-      of,
+      of: own,
       target: "lease",
       relation,
-      operand: lease === null || typeof lease === "string" ? lease : lease.id,
+      operand: typeof lease === "object" && lease !== null ? lease.id : lease,
     }),
-    exists: () => number("createRevision")(">", 0n),
-    missing: () => number("createRevision")("=", 0n),
+    exists(surplus?: unknown) {
+      checkSurplus("exists", surplus, "the opposite is missing()");
+      return number("createRevision")(">", 0n);
+    },
+    missing(surplus?: unknown) {
+      checkSurplus("missing", surplus, "the opposite is exists()");
+      return number("createRevision")("=", 0n);
+    },
   };
 }
 
@@ -103,16 +113,16 @@ export const op: Operations = {
   put: (key, value, options = {}) => {
     checkCall("op.put", options);
     const { lease, ttl, keepTtl } = options;
-    return { type: "put", key, value, lease, ttl, keepTtl };
+    return { type: "put", key: ownCopy(key), value: ownCopy(value), lease, ttl, keepTtl };
   },
   get: (key, options = {}, list?: unknown) => {
     // `keys.map(op.get)` passes an index and the array.
     if (!Array.isArray(list)) checkCall("op.get", options);
-    return { type: "get", key, revision: options.revision };
+    return { type: "get", key: ownCopy(key), revision: options.revision };
   },
   delete: (key, surplus?: unknown) => {
     checkSurplus("op.delete", surplus, USE_COMPARE);
-    return { type: "delete", key };
+    return { type: "delete", key: ownCopy(key) };
   },
   page: (options) => {
     checkCall("op.page", options);
@@ -124,6 +134,6 @@ export const op: Operations = {
   },
   deleteRange: (bounds, surplus?: unknown) => {
     checkSurplus("op.deleteRange", surplus, "it takes one object with prefix, or from and to");
-    return { ...bounds, ...deletionBounds(bounds), type: "deleteRange" };
+    return { ...bounds, ...ownCopy(deletionBounds(bounds)), type: "deleteRange" };
   },
 };

@@ -1,10 +1,12 @@
 /** The methods of `Kv` that present the keys below a prefix as a whole: as a cache, as folders, or by revision. */
+// biome-ignore-all lint/complexity/noArguments: a parameter for a surplus argument would change the public signature.
+
 import { cancellable } from "../base/cancelling.ts";
 import type { Child, Entry, KeyEntry, ListOptions, Shared } from "../base/kv-types.ts";
 import { Cache } from "../cache/cache.ts";
 import type { CacheOptions } from "../cache/cache-types.ts";
 import { listChildren } from "../commands/list.ts";
-import { watchRevisions } from "../commands/watch.ts";
+import { beginWatch, watchRevisions } from "../commands/watch.ts";
 import type { RevisionChanges, WatchOptions } from "../commands/watch-types.ts";
 import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
@@ -31,7 +33,7 @@ export abstract class ReaderCalls<T> extends PartyCalls {
    * ```
    */
   async cache(options: Shared<CacheOptions> = {}): Promise<Cache<T>> {
-    checkCall("cache", options);
+    checkCall("cache", options, arguments[1]);
     return Cache.open(this.#parts.commands, this.#parts.scope, options);
   }
 
@@ -49,7 +51,7 @@ export abstract class ReaderCalls<T> extends PartyCalls {
   list(options?: ListOptions & { keysOnly?: false | undefined }): AsyncGenerator<Child<Entry<T>>, void, undefined>;
   list(options?: ListOptions): AsyncGenerator<Child<KeyEntry | Entry<T>>, void, undefined>;
   list(options: ListOptions = {}): AsyncGenerator<Child<KeyEntry | Entry<T>>, void, undefined> {
-    checkCall("list", options);
+    checkCall("list", options, arguments[1]);
     const { commands, scope } = this.#parts;
     return cancellable(options.signal, (signal) => listChildren(commands, scope, { ...options, signal }));
   }
@@ -66,8 +68,10 @@ export abstract class ReaderCalls<T> extends PartyCalls {
   watchRevisions<const O extends WatchOptions = Record<never, never>>(
     options?: O,
   ): AsyncGenerator<RevisionChanges<T, O>, void, undefined> {
-    checkCall("watchRevisions", options ?? {});
+    checkCall("watchRevisions", options ?? {}, arguments[1]);
     const { commands, scope } = this.#parts;
-    return cancellable(options?.signal, (signal) => watchRevisions(commands, scope, { ...(options as O), signal }));
+    const given = { ...(options as O) };
+    const begun = beginWatch(commands, scope, given);
+    return cancellable(given.signal, (signal) => watchRevisions(commands, scope, { ...given, signal }, begun));
   }
 }

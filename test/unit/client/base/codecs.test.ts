@@ -39,6 +39,7 @@ describe("the bytes that a write with checkRoundTrip stores", () => {
     ],
     ["a decode that encode does not reverse", own(String, (text) => Number(text) * 100), 2, "each round trip"],
     ["an asynchronous decode", own(String, () => Promise.reject(new Error("no key"))), "a", "synchronous"],
+    ["a field that the schema strips", strict(z.array(z.object({}))), [{ emial: "a" }], 'drop the field "0.emial"'],
     ["a bigint", json(), { revision: 7n }, "BigInt"],
     ["a cycle", json(), cyclic, "circular"],
     ["text instead of bytes", { ...utf8, encode: (text) => text as never }, "a", "Uint8Array"],
@@ -49,7 +50,7 @@ describe("the bytes that a write with checkRoundTrip stores", () => {
 
   test.each<[string, Codec<unknown>, unknown, string]>([
     ["plain JSON", json(), { b: [1, null], a: new Date(0) }, '{"b":[1,null],"a":"1970-01-01T00:00:00.000Z"}'],
-    ["defaults and unknown keys", strict(z.object({ a: z.number().default(1) })), { b: 2 }, '{"a":1}'],
+    ["defaults", strict(z.object({ a: z.number().default(1) })), { b: undefined }, '{"a":1}'],
     ["a coerced Date", strict(z.coerce.date()), new Date(0), '"1970-01-01T00:00:00.000Z"'],
     ["a normalizing transform", strict(z.string().trim().toLowerCase()), " Ada ", '"ada"'],
     ["a transform that undoes itself", numbers((value) => -value), 2, "-2"],
@@ -179,4 +180,12 @@ test("json stores undefined fields, empty objects, instances and objects with a 
 test("a mismatch with the schema names the field", () => {
   const codec = json(z.object({ user: z.object({ age: z.number() }) }));
   expect(() => stored(codec, { user: { age: "7" } })).toThrow('the field "user.age" of the value does not match');
+});
+
+test("json refuses to read an integer that it would round, but reads text and its own numbers", () => {
+  const read = (text: string) => json().decode(utf8.encode(text));
+  expect(() => read('{"a":"\\"","id":-12345678901234567891}')).toThrow("would round");
+  const value = { text: '\\" 12345678901234567891', numbers: [2 ** 63, 1e20, 0.1 + 0.2, 2 ** 53 - 1] };
+  expect(read(JSON.stringify(value))).toEqual(value);
+  expect(read("9223372036854775808")).toBe(2 ** 63);
 });

@@ -83,3 +83,29 @@ test("a lock keeps its timeoutMs, and leaves the queue", () =>
     await held.release();
     expect(await kv.lock("job", { timeoutMs: 300 })).toMatchObject({ signal: { aborted: false } });
   }));
+
+test("an operation keeps the key and the value that it was given, although the program reuses them", () =>
+  play(async (kv) => {
+    const [key, value] = [Uint8Array.of(0), { inner: [0] }];
+    const operations = [1, 2].map((n) => {
+      [key[0], value.inner[0]] = [96 + n, n];
+      return op.put(key, value);
+    });
+    await kv
+      .withCodec(json())
+      .txn()
+      .do(...operations)
+      .commit();
+    expect(await kv.getMany(["a", "b"])).toMatchObject([{ value: '{"inner":[1]}' }, { value: '{"inner":[2]}' }]);
+  }));
+
+test("a watch reports what was written between its call and its loop", () =>
+  play(async (kv) => {
+    await kv.put("before", "1");
+    const [changes, revisions] = [kv.watch(), kv.watchRevisions()];
+    await kv.get("before");
+    await kv.put("between", "1");
+    expect((await changes.next()).value).toMatchObject({ key: "between" });
+    expect((await revisions.next()).value).toMatchObject({ changes: [{ key: "between" }] });
+    await Promise.all([changes.return(), revisions.return()]);
+  }));

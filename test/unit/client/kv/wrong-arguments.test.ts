@@ -248,6 +248,15 @@ describe("deleting a range", () => {
 test.each<[string, (kv: Kv<string>) => unknown]>([
   ["op.delete() takes no further argument", () => methodOf(op, "delete")("k", { ifRevision: 1n })],
   ["op.deleteRange() takes no further argument", () => methodOf(op, "deleteRange")({ from: "a" }, { to: "b" })],
+  ["range() takes no further argument", (kv) => methodOf(kv, "range")({ prefix: "a" }, { revision: 1n })],
+  ["watch() takes no further argument", (kv) => methodOf(kv, "watch")({}, () => {})],
+  ["put() takes no further argument", (kv) => methodOf(kv, "put")("a", "1", undefined, { ttl: 5 })],
+  ["exists() takes no further argument", () => methodOf(compare("a"), "exists")(false)],
+  ["compare() takes no further argument", () => methodOf({ compare }, "compare")("a", "b")],
+  ["namespace() takes one prefix", (kv) => methodOf(kv, "namespace")("tenants/", 7)],
+  ["expects true or false for reverse", (kv) => kv.page({ reverse: "false" as never })],
+  ['or "local" for consistency', (kv) => kv.get("a", { consistency: "serializable" as never })],
+  ["getMany() expects an array", (kv) => kv.getMany(new Set("a") as never)],
   ["txn() takes no further argument", (kv) => methodOf(kv, "txn")(compare("k").missing())],
   ["cas() takes no further argument", (kv) => methodOf(kv, "cas")("k", { expect: 0n, value: "v" }, { ttl: 60 })],
   [

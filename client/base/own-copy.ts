@@ -1,0 +1,15 @@
+/** Copies an argument that is encoded only later, so that a caller may reuse its buffers and objects. */
+import { isBytes } from "../../protocol/base/bytes.ts";
+
+/** Copies bytes, arrays and plain objects. An instance of a class stays as it is, because only its codec knows it. */
+export function ownCopy<T>(value: T, copies?: Map<object, unknown>): T {
+  if (typeof value !== "object" || value === null) return value;
+  if (isBytes(value)) return Uint8Array.prototype.slice.call(value) as T;
+  if (value.constructor !== Array && value.constructor !== Object) return value;
+  const seen = copies ?? new Map<object, unknown>();
+  if (seen.has(value)) return seen.get(value) as T;
+  const copy = (Array.isArray(value) ? value.slice() : { ...value }) as Record<string, unknown>;
+  seen.set(value, copy);
+  for (const name of Object.keys(copy)) if (typeof copy[name] === "object") copy[name] = ownCopy(copy[name], seen);
+  return copy as T;
+}
