@@ -30,8 +30,8 @@ it.each<[string, number, Partial<Stalling>]>([
   reach(situation, times, (seed) => new StalledRun(seed, plan).judge()),
 );
 
-it("a backup in crash mode warns if its quorum would need a member that has lost its disk", () =>
-  reach("with a warning", 2, (seed) => {
+it("a backup in crash mode is unconfirmed if its quorum would need a member that has lost its disk", () =>
+  reach("that is unconfirmed", 2, (seed) => {
     const losses = { f: 1, lagging: 1, before: true, downSeconds: 10_000 };
     return new LostDisksRun(seed, { ...losses, fates: ["is down", "loses its disk"] }).judge();
   }));

@@ -105,7 +105,10 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
   // Since 0.4.0, JSON escapes characters outside ASCII unless `--utf8` is given.
   const saved = (name: string): string => readFileSync(file(name), "utf8").replaceAll("\\u00e9", "é");
   const isWhole = async (): Promise<void> => {
-    expect(await printed(cluster, "range", ...stamps)).toBe(saved("entries.jsonl"));
+    // The releases did not print leases in a range.
+    expect((await printed(cluster, "range", ...stamps)).replaceAll(/"lease":"\w{16}",?/g, "")).toBe(
+      saved("entries.jsonl"),
+    );
     if (release === RELEASE.v0_1_0_level0) return;
     expect(await printed(cluster, "history", "user/7", ...stamps)).toBe(saved("history-user-7.jsonl"));
   };

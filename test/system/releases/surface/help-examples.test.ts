@@ -117,7 +117,7 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv init.*--from-snapshot/, { before: "kv snapshot save backup.qsnap" }],
   [/^kv init --(join|rotate-key)/, { place: "alone" }],
   [/^kv init/, { place: "empty" }],
-  [/@README/, { before: "echo text >README.md; kv delete readme || true" }],
+  [/--file README/, { before: "echo text >README.md; kv delete readme || true" }],
   [/--prefix session/, { before: "kv put session/1 v" }],
   [/\$LEASE --once|(--lease|revoke) \$LEASE/, { before: LEASE }],
   [/^kv lease keep/, { before: LEASE, until: /./ }],
