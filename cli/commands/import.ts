@@ -4,6 +4,7 @@ import { Command, Option } from "commander";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { EMPTY } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
@@ -194,8 +195,13 @@ async function fileCopy(
       put: (key, value, own) => kv.put(key, value, { ...expiryOf(options), ttl: own?.ttl ?? options.ttl }),
       outcome: (...request) => kv.outcome(...request),
     };
+    const mayHaveValue = (key: Uint8Array): Promise<boolean> =>
+      kv.get(key).then(
+        (entry) => entry !== null && entry.value.length > 0,
+        (error: unknown) => (error instanceof QuorateError && error.code === "NOT_PERMITTED") || Promise.reject(error),
+      );
     return source(
-      { deletesHistory, onEtcdRevision, note, omit, allowEmptyValues: options.allowEmptyValues },
+      { deletesHistory, mayHaveValue, onEtcdRevision, note, omit, allowEmptyValues: options.allowEmptyValues },
       (groups) =>
         importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );

@@ -3,7 +3,7 @@
  * preview.
  */
 import { Command, Option } from "commander";
-import { bytesField, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesField, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isPolicyKey } from "../../protocol/governance/rules.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
@@ -73,7 +73,8 @@ export function restoreCommand(io: Io): Command {
           "needs their space. If a key changes after the preview, the command stops with exit code 4 and can be run again.\n" +
           "It refuses an export or dump that lacks lines, covers less than the prefix or mixes states (exit code 2). To delete by a file\n" +
           "without the marks of kv export, or by a configuration whose last line is unfinished, it needs --delete-missing.\n" +
-          "With --format, it refuses a file without settings, and one that would replace all keys with others (exit code 2).\n" +
+          "So does a revision at which the prefix had no keys. With --format, it refuses a file without settings, one that would replace\n" +
+          "all keys with others, and, without --keep-new, a prefix that ends in a letter or digit (exit code 2).\n" +
           "Keys that had a lease, and new keys that have one, are left alone. The earlier values must fit in memory.",
         json:
           'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}; ' +
@@ -95,6 +96,10 @@ export function restoreCommand(io: Io): Command {
         );
       const { revision, formerView } = options;
       if ((file === undefined) === (revision === undefined)) throw usageError("specify either a file or --revision");
+      if (options.format && !keepsNew(options) && /[\p{L}\p{N}]$/u.test(textOf(prefix) ?? ""))
+        throw usageError(
+          `--prefix does not end in a separator, so the restore would also delete keys such as ${printable(prefix)}2/a; write ${printable(prefix)}/, or add --keep-new`,
+        );
       const { earlierFile, earlierRevision } = await import("../restore/earlier.ts");
       const explain = (error: unknown): never => {
         throw withLoadingCommands(error, { io, command, file });
@@ -108,14 +113,15 @@ export function restoreCommand(io: Io): Command {
       await withKv(globals, io, async (kv) => {
         const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint));
         // A wrong file or a mistyped prefix would otherwise delete every key.
-        if (earlier.values.size === 0) {
+        if (earlier.values.size === 0 && (saved || !options.deleteMissing)) {
           const count = keepsNew(options) ? 0 : await kv.count({ prefix });
           const loss = count > 0 ? `, so a restore would delete every such key (now ${count})` : "";
           const lack = earlier.lack === null ? "" : `${earlier.lack}. `;
           const what = options.format
             ? `the input has no settings for the keys that begin with ${printable(prefix)}`
             : `${file ?? `revision ${revision}`} has no key that begins with ${printable(prefix)}`;
-          throw usageError(`${lack}${what}${loss}; nothing was changed`);
+          const todo = !saved && count > 0 ? "; if you mean that, add --delete-missing" : "";
+          throw usageError(`${lack}${what}${loss}; nothing was changed${todo}`);
         }
         await restore(kv, { io, format, prefix, earlier, options });
       });

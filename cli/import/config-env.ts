@@ -8,18 +8,20 @@ import { LineError } from "../input/jsonl.ts";
 import type { Setting } from "./config-formats.ts";
 
 const NAME = /^[\w.-]+$/;
+const QUOTE_IT = "write the exact text in single quotes";
 
 /** @throws LineError */
 export function* parseEnvSettings(text: string): Generator<Setting> {
   let line = 1;
   // A statement is a line, or several if its value is quoted.
-  const statements = text.matchAll(/(?:([^\n#=]*)=(?:[ \t]*("[^"]*"|'[^']*'|`[^`]*`))?)?([^\n]*)\n?/g);
+  const statements = text.matchAll(/(?:([^\n#=]*)=(?:[ \t]*("[^"]*"|'[^']*'))?)?([^\n]*)\n?/g);
   for (const [statement, left, inQuotes, rest = ""] of statements) {
     if (!isComment(statement)) {
       const name = left?.trim().replace(/^export\s+/, "") ?? "";
       if (!NAME.test(name))
         throw new LineError(`line ${line}: expected NAME=VALUE, with only letters, digits, _, . and - in NAME`);
-      const fault = inQuotes === undefined ? findBareFault(rest) : findQuotedFault(inQuotes, rest);
+      const fault =
+        inQuotes === undefined ? findBareFault(rest, name !== left?.trim()) : findQuotedFault(inQuotes, rest);
       if (fault !== null) throw new LineError(`line ${line}: the value of ${name} ${fault}`);
       const written = inQuotes ?? rest.replace(/#.*/s, "").trim();
       yield [name, (parseEnv(`value=${written}\n`) as { value?: string }).value ?? ""];
@@ -32,17 +34,21 @@ function isComment(text: string): boolean {
   return /^\s*(#|$)/.test(text);
 }
 
-function findBareFault(value: string): string | null {
-  if (/^\s*["'`]/.test(value)) return "has no closing quote";
+function findBareFault(value: string, isExported: boolean): string | null {
+  if (/^\s*["']/.test(value)) return "has no closing quote";
+  if (/^\s*`/.test(value)) return `begins with a backtick, on which programs disagree; ${QUOTE_IT}`;
   // Node.js and dotenv would cut `pass#word` short; shells and Compose keep it.
   if (/^([^#]*[^#\s])?#/.test(value))
     return "has a # that may begin a comment; put the value in quotes, or a space before the comment";
+  if (/^[^#]*\\\r?$/.test(value)) return `ends in a backslash, by which a shell continues the line; ${QUOTE_IT}`;
+  if (isExported && /^[^#]*\s[A-Za-z_]\w*=/.test(value))
+    return `is followed by another assignment; give each its own line, or ${QUOTE_IT}`;
   return null;
 }
 
 function findQuotedFault(value: string, rest: string): string | null {
   if (value.startsWith('"') && /\\[^n]/.test(value))
-    return "has an escape other than \\n, on which programs disagree; write the exact text in single quotes";
+    return `has an escape other than \\n, on which programs disagree; ${QUOTE_IT}`;
   return isComment(rest) ? null : "continues after its closing quote; enclose it in another kind of quotes";
 }
 

@@ -36,6 +36,8 @@ export interface Config {
   readonly notes: readonly string[];
   /** False if the last line may be cut short. */
   readonly isFinished: boolean;
+  /** The key of an unfinished last line that ends before its value, as `PASSWORD=` does. */
+  readonly openKey: Uint8Array | null;
 }
 
 const PARSERS: Record<ConfigFormat, (text: string, note: (text: string) => void) => Iterable<Setting>> = {
@@ -50,16 +52,21 @@ export async function openConfig(io: Io, file: string, options: ConfigOptions): 
     throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
   };
   const early = isStdin(file) ? null : await readConfig(io, file, options).catch(refuse);
-  return async ({ note, omit }, use) => {
-    const { settings, notes } = early ?? (await readConfig(io, file, options).catch(refuse));
+  return async ({ note, omit, mayHaveValue }, use) => {
+    const { settings, notes, openKey } = early ?? (await readConfig(io, file, options).catch(refuse));
     try {
       if (settings.size === 0) omit("the input has no settings");
     } catch (error) {
       refuse(error);
     }
+    if (openKey && (await mayHaveValue?.(openKey))) refuse(new LineError(emptiedText(openKey)));
     for (const text of notes) note(text);
     return await use(groupsOf(settings, options.prefix));
   };
+}
+
+export function emptiedText(openKey: Uint8Array): string {
+  return `the last line may be cut short, and would empty ${printable(openKey)}; if you mean that, end it with a newline`;
 }
 
 async function* groupsOf(settings: Config["settings"], prefix: Uint8Array): AsyncGenerator<RecordGroup> {
@@ -91,6 +98,7 @@ export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions
   const settings = new Map<string, string>();
   const notes: string[] = [];
   let expanded = 0;
+  let emptyLast: Uint8Array | null = null;
   for (const [name, value] of PARSERS[format](text, (note) => notes.push(note))) {
     if (name === "") throw new LineError("a setting has an empty name");
     expanded += name.length + value.length;
@@ -100,11 +108,14 @@ export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions
     if (settings.size === 0 && /[a-z\d]$/i.test(textOf(prefix) ?? ""))
       notes.push(`warning: --prefix does not end in a separator such as /, so the first key is ${printable(key)}`);
     settings.set(name, value);
+    emptyLast = value === "" ? key : null;
   }
   if (settings.has("header/revision") && settings.has("kvs") && /"kvs"\s*:\s*\[\s*\{\s*"key"/.test(text))
     throw new LineError("the file is the output of etcdctl; use it without --format");
   // JSON that is cut short does not parse.
-  return { settings, notes, isFinished: format === "json" || text.endsWith("\n") };
+  const isFinished = format === "json" || text.endsWith("\n");
+  const lastLine = text.slice(text.lastIndexOf("\n") + 1).trimEnd();
+  return { settings, notes, isFinished, openKey: /^[^#]*[=:]$/.test(lastLine) ? emptyLast : null };
 }
 
 /** An export of one key is also a valid object, but has a mark. */

@@ -48,6 +48,8 @@ export interface FileEvents {
   readonly onProven?: () => void;
   /** Whether importing a record now would delete the cluster's history. @throws CommandExit without consent to that */
   readonly deletesHistory?: () => Promise<boolean>;
+  /** False if the cluster is known to have no value for the key, or an empty one. */
+  readonly mayHaveValue?: (key: Uint8Array) => Promise<boolean>;
 }
 
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;

@@ -3,7 +3,7 @@
  * `404: Not Found` is valid YAML, so the file is judged by what the restore would do with it.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { encodeSetting, readConfig } from "../import/config-files.ts";
+import { emptiedText, encodeSetting, readConfig } from "../import/config-files.ts";
 import type { ConfigOptions } from "../import/config-formats.ts";
 import { LineError } from "../input/jsonl.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -16,7 +16,7 @@ const SETTINGS_MAX = 100_000;
 
 /** @throws CommandExit (usage) */
 export async function earlierConfig(io: Io, file: string, options: ConfigOptions): Promise<Earlier> {
-  const { settings, notes, isFinished } = await readConfig(io, file, options).catch((error: unknown) => {
+  const { settings, notes, isFinished, openKey } = await readConfig(io, file, options).catch((error: unknown) => {
     throw error instanceof LineError ? usageError(`${error.message}; nothing was changed`) : error;
   });
   if (settings.size > SETTINGS_MAX) {
@@ -30,5 +30,6 @@ export async function earlierConfig(io: Io, file: string, options: ConfigOptions
     values.set(latin1(key), value);
   }
   const doubt = isFinished ? null : "the file does not end in a newline, so it may be cut short";
-  return { values, lack: null, doubt, isConfiguration: true };
+  const emptied = openKey && { key: openKey, text: emptiedText(openKey) };
+  return { values, lack: null, doubt, isConfiguration: true, emptied };
 }

@@ -22,6 +22,8 @@ export interface Earlier {
   /** Why nobody can tell whether it does, or null. */
   readonly doubt: string | null;
   readonly isConfiguration?: true;
+  /** A key whose value may have been cut off the source, and the refusal to overwrite it. */
+  readonly emptied?: { readonly key: Uint8Array; readonly text: string } | null;
 }
 
 export interface Consent {
@@ -96,7 +98,7 @@ export async function earlierFile(
 
 /** @throws CommandExit (usage) unless the source justifies the plan */
 export function judgeSource(
-  { lack, doubt, isConfiguration }: Earlier,
+  { lack, doubt, isConfiguration, emptied }: Earlier,
   { changes, shared }: Plan,
   consent: Consent,
 ): void {
@@ -108,6 +110,8 @@ export function judgeSource(
   };
   if (lack !== null && !consent.allowIncomplete)
     throw refusal(lack, "use a complete source, or add --allow-incomplete to restore what it has, and delete nothing");
+  if (emptied && changes.some(({ key, present }) => present?.valueBytes && sameBytes(key, emptied.key)))
+    throw usageError(`${emptied.text}; nothing was changed`);
   if (deleted.count === 0) return;
   if (isConfiguration && shared === 0) {
     throw refusal(

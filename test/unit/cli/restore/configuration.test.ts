@@ -69,3 +69,34 @@ test("a restore from a configuration without --format names that option", async 
   const { err } = await newCluster().kv("restore - --prefix app/ --yes", "a: 1\n");
   expect(err).toContain("use --format yaml");
 });
+
+test.for([
+  ["env", "a=1\nb="],
+  ["yaml", "a: 1\nb: "],
+])("an unfinished last line in %s empties no value", async ([format, input]) => {
+  const { kv, listed } = await deployed();
+  for (const verb of ["import", "restore --keep-new --yes"]) {
+    const line = `${verb} - --format ${format} --prefix`;
+    expect(await kv(`${line} app/`, input)).toMatchObject({ code: 2, err: expect.stringContaining("empty app/b") });
+  }
+  expect(await listed()).toBe(BEFORE);
+  for (const verb of ["import", "restore --yes"])
+    expect(await kv(`${verb} - --format ${format} --prefix new/`, input)).toMatchObject({ code: 0 });
+  expect(await kv(`import - --format ${format} --prefix app/`, `${input}\n`)).toMatchObject({ code: 0 });
+});
+
+test("a prefix without a separator deletes no keys of its neighbours", async () => {
+  const { kv, listed } = await deployed();
+  const refused = { code: 2, err: expect.stringContaining("write ap/") };
+  expect(await kv("restore - --format yaml --prefix ap --yes", "p/a: 1\n")).toMatchObject(refused);
+  expect(await listed()).toBe(BEFORE);
+});
+
+test("--delete-missing undoes an import into an empty prefix", async () => {
+  const { kv, listed } = await deployed();
+  await kv("import - --format env --prefix new/", "a=1\n");
+  const line = "restore --prefix new/ --revision 4 --yes";
+  expect(await kv(line)).toMatchObject({ code: 2, err: expect.stringContaining("add --delete-missing") });
+  expect(await kv(`${line} --delete-missing`)).toMatchObject({ code: 0 });
+  expect(await listed()).toBe(BEFORE);
+});
