@@ -7,6 +7,7 @@
 import { createReadStream } from "node:fs";
 import { type Command, Option } from "commander";
 import { systemCause } from "../../platform/system-cause.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -53,6 +54,9 @@ async function readInput(file: string, io: Io): Promise<Uint8Array> {
   );
   // Usually the command that produced it has failed, or an unquoted variable was empty.
   if (input?.length === 0) throw usageError(`${what} is empty; to store an empty value, pass '' as VALUE`);
+  // What `echo "$UNSET"` prints.
+  if (input && input.length <= 2 && /^\r?\n$/.test(latin1(input)))
+    throw usageError(`${what} is only a line end; is a variable not set? To store that, or '', pass it as VALUE`);
   return notTooLarge(input, what);
 }
 

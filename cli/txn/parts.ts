@@ -39,7 +39,8 @@ const CONDITION = [...KEY, ...BOUNDS, "missing", "exists", "target", "relation",
 export function txnFrom(json: unknown, lines: ReadonlyMap<unknown, number>, at = ""): NestedTxn<Uint8Array> {
   const fields = fieldsIn(json, at || "the transaction");
   const listed = <T>(name: "if" | "do" | "else", read: (fields: Fields, at: string) => T): T[] => {
-    const list = fields[name] ?? [];
+    // jq gives null for a missing field, and the operations would run without their conditions.
+    const list = name === "if" && fields.if === null ? null : (fields[name] ?? []);
     if (!Array.isArray(list)) throw new LineError(`${at}${name}: it must be a list`);
     return list.map((each, index) => {
       const path = `${at}${name}[${index}]`;

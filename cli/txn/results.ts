@@ -31,6 +31,17 @@ function pairs({ success, failure }: NestedTxn<Value>, { succeeded, results }: C
   return (results ?? []).map((result, index) => [operations[index] as Operation<Value>, result]);
 }
 
+/** Whether a range has less than was asked for, or a count has stopped early. */
+export function isCutOff(txn: NestedTxn<Value>, committed: Committed): boolean {
+  return pairs(txn, committed).some(([operation, result]) => {
+    if (result === null) return false;
+    if ("succeeded" in result) return isCutOff(operation as NestedTxn<Value>, result);
+    if ("count" in result) return result.more;
+    if (!("entries" in result) || result.continuation === null) return false;
+    return !("limit" in operation) || result.entries.length !== operation.limit;
+  });
+}
+
 export function committedText(
   format: "simple" | "json" | "table",
   txn: NestedTxn<Value>,

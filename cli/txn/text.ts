@@ -63,6 +63,7 @@ export function txnFromText(text: string, lines: Map<unknown, number>): TxnField
       if (first.text === "else" && !first.quoted) {
         if (branch === txn.else) throw new LineError("there is a second else");
         if (words.length > 1) throw new LineError("else must be on a line of its own");
+        if (txn.if.length === 0) throw new LineError("else has no condition before it; is a variable not set?");
         branch = txn.else;
         continue;
       }

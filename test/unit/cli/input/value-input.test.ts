@@ -54,3 +54,8 @@ test("a value is refused if it is too large, given twice, or in a missing file o
   mkdirSync(folder.in("dir"));
   await expect(given(["k", "--file", folder.in("dir")])).rejects.toThrow("is a directory");
 });
+
+test.each(["\n", "\r\n"])("the line end %j is refused as input, but accepted as an argument", async (text) => {
+  await expect(given(["k"], testIo({ stdin: text }))).rejects.toThrow("is only a line end");
+  expect(await given(["k", text])).toBe(text);
+});

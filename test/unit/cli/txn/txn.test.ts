@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { readTxn } from "../../../../cli/commands/txn.ts";
-import { type Committed, committedText } from "../../../../cli/txn/results.ts";
+import { type Committed, committedText, isCutOff } from "../../../../cli/txn/results.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { kv } from "../streams.ts";
@@ -137,7 +137,7 @@ describe("kv txn text input", () => {
       '{"if":[{"key":"a","prefix":"b","missing":true}]}',
       /^if\[0\]: specify either a key, or a range/,
     ],
-    ["a second else", "get a\nelse\nelse", /^line 3: there is a second else/],
+    ["a second else", "if a exists\nelse\nelse", /^line 3: there is a second else/],
     ["an operation on the same line as else", "else get a", /^line 1: else must be on a line of its own/],
     ["__proto__ as an operation", "__proto__ a", /^line 1: "__proto__" is not an operation/],
     ["__proto__ as an option", "get a --__proto__ b", /^line 1: "__proto__" is not allowed here/],
@@ -346,4 +346,19 @@ describe("kv txn output", () => {
     expect(committedText("simple", txn, unknown)).toBe("succeeded revision 12\n");
     expect(committedText("json", txn, unknown)).toBe('{"succeeded":true,"revision":"12","results":null}\n');
   });
+});
+
+test("a transaction whose conditions have gone missing is refused", () => {
+  expect(() => read('{"if":null,"do":[{"type":"delete","key":"a"}]}')).toThrow("if: it must be a list");
+  expect(() => read("\nelse\nput a 1\n")).toThrow("line 2: else has no condition");
+});
+
+test.for([
+  ["range --prefix a", "next", true],
+  ["range --prefix a --limit 2", "next", true],
+  ["range --prefix a --limit 1", "next", false],
+  ["range --prefix a", null, false],
+] as const)("%s with one key and the continuation %s is cut off: %s", ([text, continuation, expected]) => {
+  const results = [{ entries: [{}], continuation }] as unknown as Committed["results"];
+  expect(isCutOff(read(text), { succeeded: true, revision: 1n, results })).toBe(expected);
 });
