@@ -1,6 +1,6 @@
 /**
- * The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command
- * exits without an error.
+ * The entry point of `kv`. If the reader of stdout closes the pipe, a listing or stream exits without an error. Any
+ * other command goes on without its output, and keeps its exit code.
  */
 
 import { fstatSync } from "node:fs";
@@ -16,13 +16,13 @@ import { run } from "./program.ts";
 import { EXIT } from "./terminal/exit.ts";
 import { wasInterrupted } from "./terminal/interrupt.ts";
 
-let isService = false;
-const outliveStdout = (): void => {
-  isService = true;
+let onlyPrints = false;
+const endWithStdout = (ends: boolean): void => {
+  onlyPrints = ends;
 };
 
 function onStdoutError(error: NodeJS.ErrnoException): void {
-  if (error.code === "EPIPE" && isService) return;
+  if (error.code === "EPIPE" && !onlyPrints) return;
   if (error.code === "EPIPE") process.exit(EXIT.OK);
   process.stderr.write(`kv: cannot write to stdout ${systemCause(error)}\n`);
   process.exit(EXIT.USAGE);
@@ -43,8 +43,9 @@ void run(exactArguments(process.argv.slice(2)), {
   writesFile: () => fstatSync(1).isFile(),
   stderr,
   env,
-  outliveStdout,
+  endWithStdout,
 }).then((exitCode) => {
+  onlyPrints = false;
   stdout.write("", (error?: NodeJS.ErrnoException | null) => {
     // This runs before the stream emits the error of an earlier write.
     if (error?.syscall && error.code !== "EPIPE") onStdoutError(error);

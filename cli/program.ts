@@ -57,7 +57,7 @@ import {
   takeEnvironment,
   takeFileContents,
 } from "./input/globals.ts";
-import { checkPaths, refuseScriptMistakes } from "./input/script-mistakes.ts";
+import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
 import { withProposals } from "./terminal/party-advice.ts";
@@ -79,8 +79,15 @@ const VERBATIM_COMMANDS = ["export", "dump", "init", "ui", "id", "client-key", "
 
 /** These commands print JSON in every output format. */
 const JSON_COMMANDS = ["export", "dump"];
-/** These commands do their work whether or not anybody reads their output. */
-const SERVICES = ["dev", "etcd", "follow", "keep", "mirror", "ui"];
+/** These commands change nothing, and their output may be long or endless. */
+const LISTINGS = ["range", "list", "export", "dump", "log", "watch"];
+
+/** Whether the command has nothing left to do once nobody reads its output. */
+function onlyPrints(command: Command): boolean {
+  const { receipt, watch } = command.opts();
+  if (command.name() === "status") return watch !== undefined;
+  return LISTINGS.includes(command.name()) && command.parent?.name() !== "proposal" && receipt === undefined;
+}
 
 /** The commands under their headings in `kv --help`, everyday commands first. */
 function commandGroups(io: Io, end: (code: number) => void): Record<string, Command[]> {
@@ -171,12 +178,13 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
     refuseScriptMistakes(command, (program as Command & { rawArgs: string[] }).rawArgs);
     const isJson = program.opts().output === "json" || JSON_COMMANDS.includes(command.name());
     escapesJson = isJson && program.opts().utf8 !== true;
-    if (SERVICES.includes(command.name()) && !command.opts().once) streams.outliveStdout?.();
+    streams.endWithStdout?.(onlyPrints(command));
   });
   for (const [heading, commands] of Object.entries(commandGroups(io, end))) {
     program.commandsGroup(heading);
     for (const command of commands) {
       for (const each of [command, ...command.commands]) each.copyInheritedSettings(program);
+      refuseRepeatedOptions(command);
       program.addCommand(command);
     }
   }
@@ -196,7 +204,9 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
     await program.parseAsync(argv, { from: "user" });
     return exitCode;
   } catch (error) {
-    const ending = endingOf(error, verbIn(program, argv));
+    const verb = verbIn(program, argv);
+    const named = program.commands.find((command) => command.name() === verb);
+    const ending = endingOf((named && helpInsteadOfData(error, named)) ?? error, verb);
     if (ending.line !== "") writeErr(io, `${await fitted(ending.line, program.opts())}\n`);
     if (!io.network)
       for (const line of await alarmsBehind(error, program.opts())) writeErr(io, `kv: ${oneLine(line)}\n`);

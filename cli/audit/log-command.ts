@@ -60,6 +60,7 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
       if (lacksSome) warn(`the archive begins after revision ${revision}, ${timeText(timestampMs)}`);
       // The batch at `timestampMs` and the change at `revision` are in the snapshot, not in the log.
       if (lacksSome && (sinceMs > 0 || fromRevision > 0)) isCovered = false;
+      if (!isCovered) io.endWithStdout?.(false);
       begun = true;
     },
     async batch(audited, replay) {
@@ -79,6 +80,7 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
     },
     finding({ type, text }) {
       whole = false;
+      io.endWithStdout?.(false);
       warn(`${type}: ${text}`);
     },
     remark: warn,

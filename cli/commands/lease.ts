@@ -5,13 +5,14 @@ import type { LeaseState } from "../../client/base/kv-types.ts";
 import type { LeaseId } from "../../client/base/lease.ts";
 import { expected } from "../../client/base/results.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
+import { LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
-import { integerIn, parseLease } from "../input/numbers.ts";
+import { parseLease } from "../input/numbers.ts";
+import { parseTtl } from "../terminal/duration.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { deletedRangeText } from "../terminal/result-text.ts";
 import { tableText } from "../terminal/text.ts";
@@ -38,8 +39,8 @@ function grantCommand(io: Io): Command {
   return new Command("grant")
     .description("create a lease")
     .addArgument(
-      new Argument("<seconds>", `TTL in seconds, at least ${LEASE_SECONDS_MIN}`).argParser(
-        integerIn({ min: LEASE_SECONDS_MIN, max: LEASE_SECONDS_MAX }),
+      new Argument("<seconds>", `TTL: at least ${LEASE_SECONDS_MIN} seconds, or a duration such as 10m`).argParser(
+        parseTtl,
       ),
     )
     .addHelpText(

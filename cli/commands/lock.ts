@@ -66,7 +66,8 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
           "are also terminated if kv itself exits.\n" +
           "COMMAND gets two environment variables. KV_FENCING_NUMBER is a fencing token that increases with each holder: any external\n" +
           "system that COMMAND changes should reject a token lower than one it has already seen. KV_LOCK_HELD is a kv txn condition that\n" +
-          "lets only the current holder write.",
+          // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the shell's syntax
+          'lets only the current holder write; use it as "${KV_LOCK_HELD:?}", which fails if it is not set.',
         examples: [
           "kv lock reports -- ./make-reports.sh",
           `kv lock reports --wait 10s -- sh -c 'echo "holder $KV_FENCING_NUMBER"'`,
@@ -114,7 +115,9 @@ export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<n
 }
 
 /** Null if another client has the lock when the wait ends. */
-async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask): Promise<Lock | null> {
+async function taken(kv: Locking, task: LockTask): Promise<Lock | null> {
+  const { name, wait, conflictExitCode } = task;
+  const { asked } = task.signals;
   if (!wait) return await kv.lock(name, { signal: asked });
   // `--wait` does not limit the first attempt, so a free lock is always acquired.
   let obstacle: Error | null = null;
@@ -137,7 +140,8 @@ async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask):
     clearTimeout(timer);
   }
   if (obstacle) throw obstacle;
-  return null;
+  // A waiting client notices an outage only after several seconds, so this exit code needs a fresh answer.
+  return leftMs > 0 && conflictExitCode !== undefined ? await kv.tryLock(name, { signal: asked }) : null;
 }
 
 async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): Promise<number> {

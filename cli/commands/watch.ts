@@ -74,10 +74,11 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
           "The watch runs until Ctrl-C or --count, and then exits with code 0. With --count, an interrupted watch exits with code 3.\n" +
           "It prints the revision, put or delete, key and value, separated by\n" +
           "tabs and with control characters escaped. --stamps adds the time and writer after the revision.\n" +
+          "COMMAND needs a key or --prefix; --prefix '' means all keys.\n" +
           "COMMAND gets the value on standard input, and these environment variables: KV_CHANGE (put or delete), KV_KEY, KV_KEY_BASE64,\n" +
           "KV_REVISION and, for a put, KV_CREATE_REVISION and KV_VERSION. With --stamps it also gets KV_TIME_MS, KV_WRITER and\n" +
           "KV_WRITER_NAME, where available. The next change waits until COMMAND has exited. If COMMAND fails, the watch exits with the\n" +
-          "same code. To resume, pass the revision of that change to --from-revision.\n" +
+          "same code, also if a signal to kv has ended it. To resume, pass the revision of that change to --from-revision.\n" +
           "--initial reads the existing keys at one revision, in key order; each shows the revision of its last write. A line with the\n" +
           "revision of the read and the word progress ends them, unless there is a COMMAND. A watch cannot resume before that point.",
         json:
@@ -99,6 +100,11 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
       if (own.length > 1) throw usageError("too many arguments; put -- before the command to run");
       const wanted = { ...wantedOf(own[0], options), initial: options.initial };
       if (words?.length === 0) throw usageError("the command to run is missing; put it after --");
+      // Elsewhere, `--` comes before a key, which must not be executed.
+      if (words !== null && own.length === 0 && options.prefix === undefined)
+        throw usageError(
+          "the words after -- are a command to run, which needs KEY or --prefix before --; --prefix '' means all keys",
+        );
       const stamps = options.stamps ?? (format === "json" && words === null);
       const handle: Handler =
         words !== null
@@ -121,8 +127,8 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
           asked,
         });
         // Do not wait for the output, which may be blocked by a stalled reader.
-        await (words ? handled : Promise.race([handled, whenAsked(asked)]));
-        return asked.aborted ? null : handled;
+        const ended = await (words ? handled : Promise.race([handled, whenAsked(asked)]));
+        return ended || (asked.aborted ? null : EXIT.OK);
       });
       // A script would take 0 to mean that the changes have happened, or that it has all existing keys.
       if (code === null && options.count !== undefined)
@@ -164,7 +170,7 @@ interface Handling {
   readonly asked: AbortSignal;
 }
 
-/** The exit code of the watch: 0 after a signal, even one that ended a command. @throws QuorateError ABORTED */
+/** The exit code of the watch: 0 after a signal, unless that left a change unhandled. @throws QuorateError ABORTED */
 export async function handleChanges(
   kv: Watcher,
   { io, wanted, handle, onListed, count = Number.POSITIVE_INFINITY, asked }: Handling,
@@ -184,7 +190,6 @@ export async function handleChanges(
       isListing = false;
     } else {
       const handled = await handle(change, asked);
-      if (asked.aborted) break;
       if (handled !== EXIT.OK) {
         // Resuming from the revision of an existing key would skip the older keys after it.
         const what = isListing
@@ -193,6 +198,7 @@ export async function handleChanges(
         writeErr(io, `kv: the command exited with code ${handled} for ${what}\n`);
         return handled;
       }
+      if (asked.aborted) break;
       if (!isListing) left--;
     }
     if (!isListing && left === 0) break;

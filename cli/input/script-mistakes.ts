@@ -3,11 +3,12 @@
  * bytes.
  */
 
-import type { Command, Option } from "commander";
+import { isDeepStrictEqual } from "node:util";
+import { type Command, CommanderError, type Option } from "commander";
 import { isSecretAsPath, tildeFault } from "../../platform/path-mistakes.ts";
 import { hasSecretKey, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { variableFault } from "../../protocol/config/variable-text.ts";
-import { usageError } from "../terminal/exit.ts";
+import { type CommandExit, usageError } from "../terminal/exit.ts";
 import { takesAnyBytes } from "./exact-arguments.ts";
 import { variableOf } from "./globals.ts";
 
@@ -99,4 +100,29 @@ function refuseSwallowedOptions(options: readonly Option[], argv: readonly strin
         `${word} has no value, because ${next} follows it; is a variable not set? If that is the value, write ${word}=${next}`,
       );
   }
+}
+
+/** Commander would keep only the last value, as of `--prefix a/ --prefix b/`. Call it before the command is parsed. */
+export function refuseRepeatedOptions(command: Command): void {
+  for (const option of command.options.filter((option) => option.required || option.optional)) {
+    let earlier: unknown;
+    command.on(`option:${option.name()}`, () => {
+      const value: unknown = command.getOptionValue(option.attributeName());
+      // An option that collects its values still begins with the earlier ones.
+      const kept = Array.isArray(value) && Array.isArray(earlier) ? value.slice(0, earlier.length) : value;
+      if (earlier !== undefined && !isDeepStrictEqual(kept, earlier))
+        throw usageError(`${option.long} is given twice with different values; give it once`);
+      earlier = Array.isArray(value) ? [...value] : value;
+    });
+  }
+  for (const each of command.commands) refuseRepeatedOptions(each);
+}
+
+/** The failure of `kv put "$key" "$value"` if one of them was taken for --help or --version; otherwise null. */
+export function helpInsteadOfData(error: unknown, command: Command): CommandExit | null {
+  if (!(error instanceof CommanderError) || !command.registeredArguments.some(takesAnyBytes)) return null;
+  const isHelp = error.code === "commander.helpDisplayed" && command.args.length > 1;
+  if (!isHelp && error.code !== "commander.version") return null;
+  const option = isHelp ? "--help" : "--version";
+  return usageError(`nothing was done, because of ${option}; if that is a key or a value, write -- before KEY`);
 }

@@ -30,8 +30,8 @@ export interface Io {
   readonly isVerbatim?: () => boolean;
   /** Whether stdout gets JSON that must be ASCII unless it is a terminal. */
   readonly escapesJson?: () => boolean;
-  /** Keeps the process running if the reader of stdout closes the pipe. */
-  readonly outliveStdout?: () => void;
+  /** Sets whether the process exits with 0 if the reader of stdout closes the pipe. By default it goes on. */
+  readonly endWithStdout?: (ends: boolean) => void;
   /** Reserves stdout for a file's content and returns it. Later writes to `stdout` go to stderr. */
   readonly takeStdout?: () => OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;

@@ -1,4 +1,5 @@
 // Tier: system
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
@@ -42,4 +43,21 @@ test("kv watch exits with 0 when its stdout is closed", async () => {
   const { revision } = await (await cluster.connect()).put("watched", "");
   const watch = startWithoutReader(cluster, "watch", "watched", "--from-revision", `${revision}`);
   expect(await watch.exited, watch.stderr).toEqual({ code: 0, signal: null });
+});
+
+test("kv restore makes its changes although nobody reads the preview", async () => {
+  const cluster = await shared();
+  const file = join(cluster.folder, "many.env");
+  writeFileSync(file, Array.from({ length: 1_000 }, (_, at) => `${"a".repeat(200)}${at}=1\n`).join(""));
+  const restore = startWithoutReader(cluster, "restore", file, "--format", "env", "--prefix", "many/", "--yes");
+  expect(await restore.exited, restore.stderr).toEqual({ code: 0, signal: null });
+  expect(await (await cluster.connect()).count({ prefix: "many/" })).toBe(1_000);
+});
+
+test.for([
+  ["cas absent --expect 1 x", 4],
+  ["get absent -o json", 1],
+] as const)("kv %s keeps its exit code with a closed stdout", async ([line, code]) => {
+  const program = startWithoutReader(await shared(), ...line.split(" "));
+  expect(await program.exited, program.stderr).toEqual({ code, signal: null });
 });

@@ -98,9 +98,10 @@ test("SIGTERM stops kv watch and its child processes, and also stops a kv watch 
   const cluster = await TestCluster.start({ replicas: 1 });
   const kv = await cluster.connect();
   await kv.put("a", "x".repeat(500_000));
-  const running = kvOn(cluster, "watch", "--from-revision", "1", "--", "sh", "-c", PROCESS_TREE);
+  const running = kvOn(cluster, "watch", "a", "--from-revision", "1", "--", "sh", "-c", PROCESS_TREE);
   const ids = await idsOf(running);
-  expect((await running.kill("SIGTERM")).code).toBe(0);
+  expect((await running.kill("SIGTERM")).code).toBe(143);
+  expect(running.stderr).toContain("for a change at revision 1");
   expect(ids.filter(isRunning)).toEqual([]);
   const lines = `mkfifo out; '${process.execPath}' '${KV}' watch --from-revision 1 >out & exec 3<out; head -c 1 <&3 >/dev/null; kill $!; wait $!`;
   expect((await started(cluster, "sh", ["-c", lines]).exited).code).toBe(0);

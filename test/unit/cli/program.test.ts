@@ -158,7 +158,7 @@ describe("a kv usage error (exit code 2)", () => {
     [
       "gives the valid range for a lease TTL below 5 seconds",
       ["lease", "grant", "4"],
-      /integer from 5 to 9000000000; see kv lease grant --help/,
+      /from 5 to 9000000000 seconds; see kv lease grant --help/,
     ],
     [
       "says that a lease id has 16 hexadecimal digits if it is too short",

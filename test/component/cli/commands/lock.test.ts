@@ -205,6 +205,14 @@ describe("kv lock --conflict-exit-code", () => {
     expect([await ended, io.err(), written()]).toEqual([conflictExitCode, `kv: another client ${text}\n`, ""]);
   });
 
+  test("does not apply if the cluster stopped answering during the wait", async () => {
+    const it = client(never);
+    const outage = new QuorateError("QUORUM_UNAVAILABLE", "no quorum");
+    it.kv.tryLock = vi.fn().mockResolvedValueOnce(null).mockRejectedValue(outage);
+    vi.spyOn(performance, "now").mockReturnValue(0);
+    await expect(run("true", it, { ...waitOf(1), conflictExitCode: 0 }).ended).rejects.toBe(outage);
+  });
+
   test.each([0, 1])("does not apply if the cluster has not answered after %i ms", async (ms) => {
     const it = client(never);
     it.kv.tryLock = () => Promise.reject(new QuorateError("QUORUM_UNAVAILABLE", "no quorum"));

@@ -68,7 +68,7 @@ test("kv get, history and range show a change's writer and time in JSON, and in 
 test("kv watch --stamps passes the writer and time to its command in environment variables", async () => {
   const { kv, timeMs, writer } = await newCluster(LEVEL_6);
   const script = `test "$KV_TIME_MS $KV_WRITER $KV_WRITER_NAME" = "${timeMs} ${writer} bob/app" && exit 42`;
-  expect(await kv("watch --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
+  expect(await kv("watch --prefix= --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
 test("kv get, history and watch work below protocol level 6, but show no change's writer or time", async () => {
@@ -78,7 +78,7 @@ test("kv get, history and watch work below protocol level 6, but show no change'
   );
   expect(await out("history a --stamps")).toBe("1\t-\t-\tput\ta\t1\n");
   const script = 'test -z "$KV_WRITER" && exit 42';
-  expect(await kv("watch --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
+  expect(await kv("watch --prefix= --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
 test("kv --stamps shows a deletion by lease expiry with a time but no writer, and an out-of-range time as a number", () => {

@@ -74,7 +74,7 @@ test.each([
   ["lease list", ["lease", "list"]],
   ["lock", ["lock", "name", "--", "no-such-program"]],
   ["watch", ["watch"]],
-  ["watch -- COMMAND", ["watch", "--", "no-such-program"]],
+  ["watch -- COMMAND", ["watch", "a", "--", "no-such-program"]],
 ])("kv %s fails with LEVEL_TOO_LOW on a cluster below protocol level 2", async (_, argv) => {
   const kv = commandsOn(0);
   expect(await kv(argv, { stdin: "put k v" })).toEqual({
@@ -214,7 +214,7 @@ describe("the CLI at protocol level 2", () => {
       return watch.call(this, options);
     });
     onTestFinished(() => spy.mockRestore());
-    for (const argv of [listing, ["watch", "--count", "1"], ["watch", "--count", "1", "--", "true"]])
+    for (const argv of [listing, ["watch", "--count", "1"], ["watch", "--prefix", "", "--count", "1", "--", "true"]])
       expect(await kv(argv)).toMatchObject({ code: 3, err: expect.stringContaining("interrupted") });
     expect(await kv(["watch", "--initial"])).toMatchObject({ code: 0, err: "" });
   });

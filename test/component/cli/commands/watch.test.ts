@@ -130,14 +130,14 @@ describe("kv watch", () => {
     expect(io.err()).toBe("kv: the command exited with code 7 for a change at revision 3\n");
   });
 
-  test("exits silently with 0 when Ctrl-C also ended its per-change command", async () => {
+  test("names the unhandled change and fails when a signal also ended its per-change command", async () => {
     const io = testIo();
     const handle = async (): Promise<number> => {
       process.emit("SIGINT");
       return 130;
     };
-    expect(await handleChanges(watcher([put("a", "1"), put("b", "2")]), { ...quiet, io, handle })).toBe(0);
-    expect(io.err()).toBe("");
+    expect(await handleChanges(watcher([put("a", "1"), put("b", "2")]), { ...quiet, io, handle })).toBe(130);
+    expect(io.err()).toBe("kv: the command exited with code 130 for a change at revision 15\n");
   });
 
   test("fails with the watch's own error, such as COMPACTED", async () => {

@@ -78,3 +78,31 @@ test("kv's JSON output escapes non-ASCII characters in a pipe, but not on a term
   expect(JSON.parse(pipe.out())).toEqual(JSON.parse(line));
   expect(terminal.out()).toBe(line);
 });
+
+test.each([
+  ["delete --prefix a/ --prefix b/", "--prefix is given twice"],
+  ["export --prefix a/ --prefix=b/", "--prefix is given twice"],
+  ["put k v --ttl 10 --ttl 100", "--ttl is given twice"],
+  ["lease revoke 00000000075bcd15 --owner a --owner b", "--owner is given twice"],
+  ["put k --version", "write -- before KEY"],
+  ["put k --help", "write -- before KEY"],
+  ["put -h v", "write -- before KEY"],
+  ["delete --version", "write -- before KEY"],
+  ["watch -- reboot", "needs KEY or --prefix"],
+  ["watch -- key -- true", "needs KEY or --prefix"],
+])("kv %s fails", async (line, why) => {
+  expect(await kv(line.split(" "))).toMatchObject({ code: 2, err: expect.stringContaining(why) });
+});
+
+test.each([
+  "put k v --ttl 60 --ttl 1m",
+  "export --format env --allow-names a --allow-names b",
+  "get k -o json -o raw",
+  "lease grant 1m",
+])("kv %s is accepted", async (line) => {
+  expect((await kv([...line.split(" "), "--cluster", "absent.json"])).err).toContain("absent.json does not exist");
+});
+
+test.each(["put --help", "help put", "--version"])("kv %s exits with 0", async (line) => {
+  expect(await kv(line.split(" "))).toMatchObject({ code: 0, err: "" });
+});
