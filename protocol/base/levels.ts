@@ -106,6 +106,8 @@ export const SINCE = {
   hiddenKeys: 12,
   /** Unordered answers without a revision say how recent they are, if the request asks for it. */
   datedReads: 12,
+  /** A shared lease is revoked only by a command that names its owner. */
+  sharedRevocations: 12,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

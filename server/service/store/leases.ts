@@ -103,6 +103,10 @@ const OF_ANOTHER_PARTY = refused(
 );
 const CHOSEN_BY_ANOTHER = refused("LEASE_NOT_FOUND", LEASE_CHOSEN_TEXT);
 const SHARED_BY_ANOTHER = refused("LEASE_NOT_FOUND", LEASE_SHARED_TEXT);
+const HOLDS_OTHER_KEYS = refused(
+  "REFUSED",
+  "unrelated keys with a TTL share this lease; delete the key instead, or name the lease's owner to delete them all",
+);
 
 const isTtl = (seconds: number): boolean => seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX;
 const wrongTtl = (seconds: number): ResultOf<"refused"> =>
@@ -340,7 +344,10 @@ export class Leases {
   }
 
   revoke({ id }: StoreCommandOf<"revokeLease">, sender: Sender, work: Work): StoreResult {
-    return this.refusal(latin1(id), sender) ?? answered(() => this.#end(latin1(id), work));
+    const refusal = this.refusal(latin1(id), sender);
+    if (refusal) return refusal;
+    if (this.#level() >= SINCE.sharedRevocations && this.#find(latin1(id))?.isShared) return HOLDS_OTHER_KEYS;
+    return answered(() => this.#end(latin1(id), work));
   }
 
   revokeOf({ id, owner }: StoreCommandOf<"revokeLeaseOf">, sender: Sender, work: Work): StoreResult {

@@ -46,7 +46,7 @@ test("a put with a TTL gets a new lease if the shared lease was revoked and anot
     const ttl = 30 * 86_400;
     await kv.put("a", "v", { ttl });
     const id = (await leasesOf(kv))[0]?.id ?? "";
-    await kv.revokeLease(id);
+    await kv.revokeLease(id, { owner: kv.clientId });
     await other.service.invokeOrdered(encodeStoreCommand({ type: "grantLease", id: fromHex(id), seconds: 5 }));
     await kv.put("b", "v", { ttl });
     await world.scheduler.sleep(10 * SECOND_US);

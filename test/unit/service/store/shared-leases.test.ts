@@ -5,7 +5,7 @@ import { bytesOf, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX } from "../../../../protocol/base/limits.ts";
 import { NO_COMMAND } from "../../../../protocol/store/commands.ts";
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { LEVEL_8 } from "../../../support/levels.ts";
+import { LEVEL_8, LEVEL_11 } from "../../../support/levels.ts";
 import { id, only, outcome, quota, Shared } from "../rules/fixture.ts";
 
 const share = (seconds: number): StoreCommand => ({ type: "shareLease", seconds });
@@ -121,4 +121,14 @@ test("at level 8 both commands are unknown, also for a client with few rights", 
   const cluster = new Shared({ level: LEVEL_8 });
   cluster.grant("few", only("a/"));
   for (const command of [share(60), timeLeft("a/k")]) expect(cluster.run("few", command)).toEqual(NO_COMMAND);
+});
+
+test("from level 12 on, even its owner revokes a shared lease only by naming the owner", () => {
+  const revoke = (cluster: Shared) => {
+    const lease = sharedBy(cluster, "alice", 60);
+    const owner = bytesOf(id("alice"));
+    return cluster.tries("alice", { type: "revokeLease", id: lease }, { type: "revokeLeaseOf", id: lease, owner });
+  };
+  expect(revoke(new Shared())).toEqual(["REFUSED", "leaseRevoked"]);
+  expect(revoke(new Shared({ level: LEVEL_11 }))).toEqual(["leaseRevoked", "LEASE_NOT_FOUND"]);
 });
