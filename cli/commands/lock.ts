@@ -92,6 +92,8 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
     });
 }
 
+const LEFT_RUNNING = "which the command left running; end it with wait, or start a daemon with setsid";
+
 type Locking = Pick<BytesKv, "lock" | "tryLock">;
 
 /** Returns the exit code of the command, or `conflictExitCode`. */
@@ -174,7 +176,10 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
     if (child.signalCode === "SIGINT" && tree.group === null)
       process.once("exit", () => process.kill(process.pid, "SIGINT"));
     guard.tell();
-    const left = await endTree({ ...tree, sparesDaemons: child.exitCode !== null && !lost });
+    const hasExited = child.exitCode !== null && !lost;
+    const left = await endTree({ ...tree, sparesDaemons: hasExited }, (pids) => {
+      if (hasExited) writeErr(io, `kv: warning: terminating ${pids.join(", ")}, ${LEFT_RUNNING}\n`);
+    });
     if (left.length > 0) writeErr(io, `kv: failed to terminate these processes of the command: ${left.join(", ")}\n`);
     if (code !== null && !lost) return code;
     throw new CommandExit(

@@ -33,12 +33,13 @@ interface Listed {
 }
 
 /** SIGTERM, then SIGKILL after `GRACE_MS`. Returns the survivors, for example processes of another user. */
-export async function endTree(tree: Tree): Promise<readonly number[]> {
+export async function endTree(tree: Tree, onFound?: (pids: readonly number[]) => void): Promise<readonly number[]> {
   const find = finder(tree);
   let left = find();
   // After `setsid PROGRAM &`, a shell can exit before its child has called setsid.
   const detachedAt = performance.now() + (tree.sparesDaemons ? DETACH_MS : 0);
   for (; left.length > 0 && performance.now() < detachedAt; left = find()) await pause(POLL_MS);
+  if (left.length > 0) onFound?.(left);
   // A stopped process handles SIGTERM only when it continues.
   for (const signal of ["SIGTERM", "SIGCONT"] as const) send(left, signal);
   for (const endsAt = performance.now() + GRACE_MS; left.length > 0 && performance.now() < endsAt; left = find()) {

@@ -1,5 +1,7 @@
 /** The prompt before an administrator signs. A summary or a review of the change is directly above it. */
+import { once } from "node:events";
 import { createInterface } from "node:readline/promises";
+import { setImmediate } from "node:timers/promises";
 import { usageError } from "./exit.ts";
 import { type Io, writeReport } from "./io.ts";
 
@@ -18,7 +20,10 @@ export async function ask(
   if (!io.stdin.isTTY) throw usageError(`cannot ask for confirmation without a terminal; ${otherwise}`);
   const terminal = createInterface({ input: io.stdin, output: io.stderr });
   try {
-    const answer = await terminal.question(`${question} [y/N] `);
+    // Ctrl-C and Ctrl-D close the interface; depending on the version of Node.js, the question then fails or hangs.
+    const closed = once(terminal, "close").then(() => setImmediate(""));
+    const asked = terminal.question(`${question} [y/N] `);
+    const answer = await Promise.race([asked.catch(() => ""), closed]);
     if (!/^y(es)?$/i.test(answer.trim())) throw usageError("nothing was changed");
   } finally {
     terminal.close();

@@ -120,7 +120,7 @@ describe("kv lock running a command", () => {
     const it = client();
     it.released.mockImplementation(async () => expect(isRunning(Number(written()))).toBe(false));
     const { io, ended } = run(`${program} & echo $! >"$OUT"; sleep 0.2`, it, {}, terminal);
-    expect([await ended, io.err()]).toEqual([0, ""]);
+    expect([await ended, io.err()]).toEqual([0, expect.stringContaining(`terminating ${Number(written())}, which`)]);
     expect(it.released).toHaveBeenCalledOnce();
   });
 

@@ -1,0 +1,13 @@
+/** The prompt before a change. */
+import { expect, test } from "vitest";
+import { ask } from "../../../../cli/terminal/ask.ts";
+import { testIo } from "../streams.ts";
+
+test.each(["\x03", "\x04", "", "n\n"])("the input %j at a prompt means no", async (stdin) => {
+  const refused = { exitCode: 2, message: "nothing was changed" };
+  await expect(ask(testIo({ stdin, terminal: true }), [])).rejects.toMatchObject(refused);
+});
+
+test("y at a prompt confirms, also if the input ends after it", async () => {
+  await expect(ask(testIo({ stdin: "y\n", terminal: true }), [])).resolves.toBeUndefined();
+});
