@@ -296,7 +296,7 @@ export function exportCommand(io: Io): Command {
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-ttl TIME or --leased-keys permanent.\n' +
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
-          "recognizes a file that is cut short or covers another prefix. An export without keys is empty.\n" +
+          "recognizes a file that is cut short or covers another prefix. An export without keys is one line of the type mark.\n" +
           "--format writes one flat object of strings, or a .env file, with the prefix removed from the keys. If a key or value does not\n" +
           "fit the format, nothing is written. --nested splits the names at each /, and turns the JSON text that kv import stores back\n" +
           "into lists, null and empty objects; other values are strings. It refuses a key a together with a key a/b.\n" +

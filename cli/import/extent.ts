@@ -30,7 +30,9 @@ export async function* markedLines(records: AsyncIterable<KeyValue>, prefix: Uin
     held = record;
     marks.add(record.key);
   }
-  if (held) yield recordLine(held, { ...mark, ...marks.closing });
+  const version = { ...mark, ...marks.closing };
+  // Without a line, an export of no keys would look like the output of a failed command.
+  yield held ? recordLine(held, version) : JSON.stringify({ type: "mark", version });
 }
 
 /** Prefixes are latin1 strings. */

@@ -139,6 +139,7 @@ async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): A
   let number = 0;
   let head: readonly Uint8Array[] = [];
   let last: LineRecord | null = null;
+  let isEmpty = true;
   const inspect = (fields: Fields): void => extent.add(fields);
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
@@ -146,6 +147,7 @@ async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): A
       yield* groupOf(lines, shareOf(file, bytesRead), (line) => {
         number++;
         if (isBlank(line)) return null;
+        isEmpty = false;
         const record = parseRecordLine(line, inspect);
         if (record === null || isOlder(record, last)) return null;
         extent.addRecord(record);
@@ -156,11 +158,13 @@ async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): A
     }
   } catch (error) {
     if (error instanceof LineError && last === null) error.message += adviseOn(head);
+    if (error instanceof LineError && extent.isOpen)
+      error.message += "; to use the other lines, remove this one, and add --allow-incomplete";
     const line = `line ${error instanceof LineError && error.unread ? number + 1 : number}`;
     throw placed(error, extent.isOpen ? `the export is cut short or damaged at ${line}` : line);
   }
   if (onExtent) return onExtent(extent);
-  const gap = extent.gapIn("");
+  const gap = isEmpty ? "the input is empty, as after a failed command" : extent.gapIn("");
   if (gap !== null) omit(gap);
 }
 

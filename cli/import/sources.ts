@@ -50,9 +50,6 @@ export async function openSource(
     const input = await peeked(unread);
     if (latin1(input.begin).startsWith(SNAPSHOT_MAGIC))
       return await openSnapshot(io, globals, { file, prefix, formerView, pipe: input.stream });
-    // Usually the command that should have written it has failed. An export without keys has its marks.
-    if (check && input.begin.length === 0 && !check.allowIncomplete)
-      throw usageError("the input is empty; if it is an earlier release's export of no keys, add --allow-incomplete");
     const reader = await readerOf(input);
     if (check && input.bytesTotal !== null) return await openChecked(file, reader, check);
     return (events, use) => use(isFromEtcdctl(input.begin) ? heldWhileRisky(reader, events) : reader(events));

@@ -177,3 +177,8 @@ test("an empty input is refused, unless it is accepted as an export of no keys",
   expect(await kv("import - --allow-incomplete", "")).toMatchObject({ code: 0 });
   expect(await kv("import -", (await kv("export")).out)).toMatchObject({ code: 0 });
 });
+
+test.each(["\n", " \r\n\r\n", "\ufeff"])("the blank input %j counts as empty", async (stdin) => {
+  const refused = { code: 2, err: expect.stringMatching(/the input is empty.*--allow-incomplete/) };
+  expect(await newCluster().kv("import -", stdin)).toMatchObject(refused);
+});
