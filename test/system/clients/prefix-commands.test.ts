@@ -99,8 +99,14 @@ test("the reports of other commands, in every format, make kv import and kv rest
   writeFileSync(receipt, (await kv("receipt p/a -o raw")).out);
   const { out: before } = await kv("export");
   const lists = ["lease", "client", "name", "rule", "proposal"].map((noun) => `${noun} list`);
-  const reports = ["status", "view show", "whoami", "id", "retention show", "receipt p/a", "proposal log", "import -"];
-  for (const command of [...lists, ...reports, `verify ${receipt}`, `snapshot verify ${snapshot}`]) {
+  const reports = ["status", "view show", "whoami", "id", "retention show", "receipt p/a", "proposal log"];
+  for (const command of [
+    ...lists,
+    ...reports,
+    "import - --allow-incomplete",
+    `verify ${receipt}`,
+    `snapshot verify ${snapshot}`,
+  ]) {
     let accepted = 0;
     for (const format of FORMATS) {
       const { code, out } = await kv(`${command} -o ${format}`);

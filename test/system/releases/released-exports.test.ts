@@ -12,7 +12,9 @@ test.skipIf(MISSING)(`every released kv import and kv restore reads a marked exp
   for (const key of ["p/a", "p/b", "p/ü", "q"]) await client.put(key, `of ${key}`);
   const plain = await exported("--no-marks");
   const marked =
-    (await exported("--prefix", "p/")) + (await exported("--prefix", "q")) + (await exported("--prefix", "none"));
+    (await exported("--prefix", "p/")) +
+    (await exported("--prefix", "q")) +
+    (await exported("--prefix", "none", "--no-marks"));
   const entriesIn = (text: string) =>
     text
       .trimEnd()
