@@ -3,10 +3,12 @@
 # good ones (docs/operating/backup.md). Nothing is deleted unless the new one is verified and on disk, and a damaged one
 # does not count. A snapshot that no quorum has confirmed fails the run, and is kept outside the rotation.
 #
-# Exit codes: those of kv; 2 for invalid arguments; 1 if another run is active, or an earlier backup is damaged.
+# Exit codes: those of kv; 2 for invalid arguments; 1 if another run is active, an earlier backup is damaged, or
+# the cluster has lost writes.
 set -eu
 umask 077
 export LC_ALL=C
+unset CDPATH
 
 fail() {
   echo "quorate-backup: $2" >&2
@@ -37,19 +39,30 @@ trap 'rm -rf "$new"' EXIT
 trap 'exit 1' HUP INT TERM
 
 # Work on a copy: kv stores new views next to the cluster file, which may be read-only. kv verifies the copied views.
-cat "$named" >"$folder/cluster.json"
-[ ! -e "$named.addresses" ] || cat "$named.addresses" >"$folder/cluster.json.addresses"
-touch "$folder/cluster.json.views"
-if [ -e "$named.views" ] && [ "$(wc -c <"$named.views")" -gt "$(wc -c <"$folder/cluster.json.views")" ]; then
-  cat "$named.views" >"$folder/cluster.json.views"
-fi
-[ -s "$folder/cluster.json.views" ] || rm "$folder/cluster.json.views"
-case ${KV_IDENTITY:-} in *[![:space:]]*) ;; *) KV_IDENTITY=$(dirname -- "$named")/client.key ;; esac
-export KV_IDENTITY KV_CLUSTER="$folder/cluster.json"
+copy=$new/cluster.json
+cat "$named" >"$copy"
+[ ! -e "$named.addresses" ] || cat "$named.addresses" >"$copy.addresses"
+[ -e "$copy.addresses" ] || [ ! -e "$folder/cluster.json.addresses" ] || cp "$folder/cluster.json.addresses" "$new"
+touch "$copy.views"
+for views in "$folder/cluster.json.views" "$named.views" "$(readlink -f -- "$named").views"; do
+  if [ -e "$views" ] && [ "$(wc -c <"$views")" -gt "$(wc -c <"$copy.views")" ]; then cat "$views" >"$copy.views"; fi
+done
+[ -s "$copy.views" ] || rm "$copy.views"
+case ${KV_IDENTITY:-}${KV_IDENTITY_DATA:-} in
+  *[![:space:]]*) ;;
+  *) KV_IDENTITY=$(dirname -- "$named")/client.key && export KV_IDENTITY ;;
+esac
+export KV_CLUSTER="$copy"
 
 name=$(date -u +%Y%m%dT%H%M%SZ).qsnap
-kv snapshot save "$new/$name" >/dev/null || {
-  code=$?
+code=0
+kv snapshot save "$new/$name" >/dev/null || code=$?
+# 2 may mean that the cluster file is damaged, so it must not replace the good one.
+[ "$code" != 2 ] || exit 2
+sync "$copy"*
+mv "$copy"* "$folder"
+KV_CLUSTER=$folder/cluster.json
+[ "$code" = 0 ] || {
   # It may be the last provable state. Its name identifies that state, so no later run replaces it.
   for file in "$new/$name".*.unconfirmed; do
     [ -e "$file" ] || continue
@@ -59,7 +72,9 @@ kv snapshot save "$new/$name" >/dev/null || {
   done
   exit "$code"
 }
-kv snapshot verify "$new/$name" >/dev/null
+verified=$(kv snapshot verify "$new/$name" -o json)
+revision=$(printf '%s\n' "$verified" | sed -n 's/.*"revision":"\([0-9]*\)".*/\1/p')
+[ -n "$revision" ] || fail 1 "kv did not report the snapshot's revision"
 
 cd "$new"
 sha256sum "$name" >"$name.sha256"
@@ -68,6 +83,18 @@ mv "$name.sha256" "$name" "$folder"
 cd "$folder"
 sync .
 echo "saved and verified $folder/$name"
+
+# Only older backups hold lost writes. The note stays, because new writes soon raise the revision again.
+last=$(cat .revision 2>/dev/null) || last=0
+if [ "$revision" -lt "${last:-0}" ]; then
+  echo "the cluster went back from revision $last to $revision before $name" >>WRITES-LOST
+  sync WRITES-LOST .
+fi
+echo "$revision" >"$new/revision"
+sync "$new/revision"
+mv "$new/revision" .revision
+[ ! -e WRITES-LOST ] ||
+  fail 1 "$(head -n 1 WRITES-LOST), so nothing is deleted; copy the earlier backups elsewhere, then delete $folder/WRITES-LOST"
 
 # The new backup is always kept, because the clock may have been set back.
 good=1

@@ -1,10 +1,16 @@
 /** The option `--without` of `kv init`: the protections of a snapshot's cluster that only `kv party found` can keep. */
 
 import { InvalidArgumentError, Option } from "commander";
+import { HISTORY_BYTES, HISTORY_CHANGES, HISTORY_SECONDS } from "../../protocol/base/limits.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 
-const PROTECTIONS = ["threshold", "encryption", "owners"] as const;
+const PROTECTIONS = ["threshold", "encryption", "owners", "retention"] as const;
 
 export type Protection = (typeof PROTECTIONS)[number];
+
+export function exceedsDefaultRetention({ seconds, changes, bytes }: Retention): boolean {
+  return seconds > HISTORY_SECONDS || changes > HISTORY_CHANGES || bytes > HISTORY_BYTES;
+}
 
 export function withoutOption(): Option {
   return new Option(

@@ -25,7 +25,12 @@ export function refoundingLines(refounding: Refounding): string[] {
   ];
   const lost = "sessions, leases and their keys, the history, the proposal log, and pending proposals";
   const unkept = inCharter.formerNames ? "grants and limits" : "grants, names and limits";
-  if (!keptClients || !inCharter.kept) return [...lines, `lost         ${lost}; without --keep also ${unkept}`];
+  if (!keptClients || !inCharter.kept) {
+    const limited = refounding.limitedClients?.length
+      ? ["limited      as their old main clients were; --clients changes this:", keptTable(refounding).trimEnd()]
+      : [];
+    return [...lines, `lost         ${lost}; without --keep also ${unkept}`, ...limited];
+  }
   const { history, clientsMustEncrypt } = inCharter.kept;
   const names = otherNames(refounding).map(({ key, name }) => [key, name]);
   const table = (what: string, text: string): string[] => [
@@ -82,21 +87,25 @@ function proofLines({ summary: { standing, signedBy, chain, view } }: Refounding
   ];
 }
 
-function keptOf({ keptClients, contents, summary }: Refounding) {
-  return (keptClients ?? []).map((client) => ({
+function keptOf({ keptClients, limitedClients, contents, summary }: Refounding) {
+  return (keptClients ?? limitedClients ?? []).map((client) => ({
     ...clientRightsOf(client, summary.timestampMs),
     name: client.name ?? contents.names.get(latin1(client.id)) ?? null,
   }));
 }
 
 function keptTable(refounding: Refounding): string {
+  const expiryText = (ms: number | null): string => {
+    if (ms === null) return "never";
+    return ms <= refounding.summary.timestampMs ? "expired" : timeText(ms);
+  };
   const prefixes = (list: readonly Uint8Array[]): string =>
     list.map((prefix) => (prefix.length === 0 ? "everything" : quotedBytes(prefix))).join(" ") || "-";
   return tableText(
     ["CLIENT", "NAME", "READ", "WRITE", "EXPIRES"],
     keptOf(refounding).map(({ id, name, read, write, expiresMs }) => [
       ...[id, name ?? "-", prefixes(read), prefixes(write)],
-      expiresMs === null ? "never" : timeText(expiresMs),
+      expiryText(expiresMs),
     ]),
   );
 }

@@ -16,6 +16,7 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { encodeGrant, type ListedClient } from "../../protocol/ordering/grants.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
+import { exceedsDefaultRetention } from "../input/protections.ts";
 import type { Foundable } from "../snapshot/foundable.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type FoundOptions, type InheritedSettings, RULES_LEVEL } from "./settings.ts";
@@ -26,6 +27,8 @@ export interface Refounding extends Foundable {
   readonly inCharter: Pick<Charter, "snapshot" | "formerNames" | "kept">;
   /** The clients whose rights are kept; null without --keep. */
   readonly keptClients: readonly (ListedClient & { readonly name?: string })[] | null;
+  /** Without --keep: the parties' new clients that get less than the default. */
+  readonly limitedClients?: readonly (ListedClient & { readonly name: string })[];
 }
 
 /** @throws CommandExit (usage) */
@@ -58,18 +61,37 @@ export function refoundingOf(
   // An open cluster keeps no names: it accepts revoked keys, which could then write as their former party.
   const names = hasRules && clients !== "open" ? namesToKeep(old, null, new Set()) : [];
   const inCharter = { snapshot, formerNames: some(names) };
+  const sorted = parties.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const limitedOf = (party: Party) => (options.clients || open ? [] : limitedClient(old, party));
+  const limited = sorted.flatMap(limitedOf);
+  if (!hasRules && limited.length > 0) {
+    const why = `keeping the limits of the client of ${limited.map(({ name }) => name).join(", ")} needs ${RULES_LEVEL}`;
+    throw usageError(`${why}, or choose all parties' rights with --clients`);
+  }
   if (!options.keep) {
     const inherited = { ...always, maxClients: Math.max(Math.min(maxClients, CLIENTS_DEFAULT), parties.length) };
-    const kept = clientsMustEncrypt
-      ? { kept: { clients: [], grants: [], names: [], history, clientsMustEncrypt } }
-      : {};
-    return { ...old, file, inherited, inCharter: { ...inCharter, ...kept }, keptClients: null };
+    const partyGrants = some(limited.map((client) => ({ grant: grantText(client) })));
+    const kept =
+      clientsMustEncrypt || partyGrants || exceedsDefaultRetention(history)
+        ? { kept: { clients: [], grants: [], partyGrants, names: [], history, clientsMustEncrypt } }
+        : {};
+    return {
+      ...old,
+      file,
+      inherited,
+      inCharter: { ...inCharter, ...kept },
+      keptClients: null,
+      limitedClients: limited,
+    };
   }
   const dropped = droppedIds(old, options.dropClient ?? []);
   const stays = ({ id }: ListedClient): boolean => !dropped.has(latin1(id));
   const granted = clientsWithRights(old).filter((client) => stays(client) && !isAdded(client));
-  const heirs = hasRules ? parties.toSorted((a, b) => (a.name < b.name ? -1 : 1)) : [];
-  const ofParties = heirs.flatMap((party) => handedOver(old, party).slice(options.clients ? 1 : 0)).filter(stays);
+  const inheritedBy = (party: Party) => {
+    const handed = handedOver(old, party);
+    return handed.length === 0 ? limitedOf(party) : handed.slice(options.clients ? 1 : 0);
+  };
+  const ofParties = hasRules ? sorted.flatMap(inheritedBy).filter(stays) : [];
   const keptClients = [...granted, ...ofParties];
   if (clients === "open" && keptClients.length > 0) {
     throw usageError("--clients open gives everyone all rights, so --keep cannot keep the grants; omit one of them");
@@ -114,25 +136,56 @@ const some = <T>(list: T[]): T[] | undefined => (list.length > 0 ? list : undefi
  * clients that expire last. The clients that it added follow, with their current rights and the new main client as
  * their parent.
  */
-function handedOver(old: Foundable, { name, client }: Party) {
-  const { grants, names, rules } = old.contents;
-  const clients = clientsWithRights(old).map((each) => ({ ...each, key: latin1(each.id) }));
-  const mains = clients.map(({ key }) => key).filter((key) => names.get(key) === name && !grants.parentOf(key));
-  if (mains.length === 0 || !rules?.usage.some(({ party }) => party === name)) return [];
+function handedOver(old: Foundable, party: Party) {
+  const { grants, rules } = old.contents;
+  const mains = mainClientsOf(old, party);
+  if (mains.length === 0 || !rules?.usage.some((each) => each.party === party.name)) return [];
   const endOf = (key: Digest): number => grants.expiryOf(key) || Infinity;
-  const until = (ms: number) => ({ expiresMs: ms === Infinity ? 0 : ms });
-  const endMs = Math.max(...mains.map(endOf));
+  const heir = heirOf(old, party);
+  const added = clientsWithRights(old).flatMap((each) => {
+    const key = latin1(each.id);
+    const parent = mains.find((main) => main === grants.parentOf(key));
+    if (!parent || each.type !== "granted" || each.read.length + each.write.length === 0) return [];
+    return { ...each, ...until(Math.min(endOf(key), endOf(parent))), parent: hex(heir.id) };
+  });
+  return [heir, ...added];
+}
+
+/** A former party's new client, if its old main client had less than the default: it gets what both allow. */
+function limitedClient(old: Foundable, party: Party) {
+  if (![...old.contents.names.values()].includes(party.name)) return [];
+  const heir = heirOf(old, party);
+  const own = `${party.name}/`;
+  const writes = heir.write.map(latin1);
+  const writesOwn = writes.some((prefix) => own.startsWith(prefix));
+  if (writesOwn && heir.expiresMs === 0 && heir.read.some((prefix) => prefix.length === 0)) return [];
+  const write = (writesOwn ? [own] : writes.filter((prefix) => prefix.startsWith(own))).map(bytesOf);
+  if (heir.read.length + write.length > 0) return [{ ...heir, write }];
+  // A grant cannot be empty, so one that has expired stands for no rights.
+  return [{ ...heir, write: [bytesOf(own)], expiresMs: 1 }];
+}
+
+function mainClientsOf(old: Foundable, { name }: Party): Digest[] {
+  const { grants, names } = old.contents;
+  const keys = clientsWithRights(old).map(({ id }) => latin1(id));
+  return keys.filter((key) => names.get(key) === name && !grants.parentOf(key));
+}
+
+const until = (ms: number) => ({ expiresMs: ms === Infinity ? 0 : ms });
+
+/** A party's new main client. Without an old one, it has no rights. */
+function heirOf(old: Foundable, party: Party) {
+  const { name, client } = party;
+  const { grants } = old.contents;
+  const mains = mainClientsOf(old, party);
+  const endOf = (key: Digest): number => grants.expiryOf(key) || Infinity;
+  const endMs = Math.max(0, ...mains.map(endOf));
   const [read = [], write = []] = (["read", "write"] as const).map((right) => {
     const prefixes = mains.flatMap((key) => (endOf(key) === endMs && grants.rightsOf(key, 0)?.[right]) || []);
     return canonicalPrefixes(prefixes).slice(0, GRANT_PREFIXES_MAX).map(bytesOf);
   });
   const [id, keys] = [bytesOf(clientIdOf(nodeCrypto, client)), publicKeysBytes(client)];
-  const added = clients.flatMap((each) => {
-    const parent = mains.find((key) => key === grants.parentOf(each.key));
-    if (!parent || each.type !== "granted" || each.read.length + each.write.length === 0) return [];
-    return { ...each, ...until(Math.min(endOf(each.key), endOf(parent))), parent: hex(id) };
-  });
-  return [{ type: "granted" as const, id, keys, read, write, ...until(endMs), name, parent: undefined }, ...added];
+  return { type: "granted" as const, id, keys, read, write, ...until(endMs), name, parent: undefined };
 }
 
 /** Rejects party files with the old cluster's keys, which may be lost or stolen. */

@@ -113,6 +113,11 @@ function writtenOver(
   }
   const inData = existsSync(data) ? readdirSync(data) : [];
   const isUnused = inData.every((name) => BEFORE_FIRST_START.includes(name) || isScratchName(name));
+  if (isUnused && inData.includes(SNAPSHOT_FILE) && !charter.snapshot) {
+    const why = `${directory} was founded from a snapshot, and this would make it an empty cluster`;
+    const todo = `add --from-snapshot again, or to give up the data, delete ${join(data, SNAPSHOT_FILE)} first`;
+    throw new QuorateError("DIRECTORY_EXISTS", `${why}; ${todo}`, { directory });
+  }
   if (isUnused && charterWas === null && clusterWas === null) return "founded";
   if (isUnused && inData.includes(FOUNDING_MARKER)) return "replaced";
   const why = `the replica in ${directory} has started, and these files and options would produce a different ${CLUSTER_FILE}`;

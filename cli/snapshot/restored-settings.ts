@@ -7,7 +7,7 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import { rotationOf } from "../../protocol/membership/cluster.ts";
 import { type FaultModel, type Mode, replicasFor } from "../../protocol/ordering/view.ts";
-import type { Protection } from "../input/protections.ts";
+import { exceedsDefaultRetention, type Protection } from "../input/protections.ts";
 import { usageError } from "../terminal/exit.ts";
 import { counted } from "../terminal/text.ts";
 import type { Foundable } from "./foundable.ts";
@@ -68,6 +68,15 @@ export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored 
   if (grants > 0) lines.push(`the grants of ${counted(grants, "client")} are not restored; use kv client grant again`);
   if (contents.settings.clientsMustEncrypt)
     lines.push("clients need not encrypt until you run: kv client encryption required");
+  const { history } = contents.settings;
+  if (exceedsDefaultRetention(history)) {
+    const limits = `--seconds ${history.seconds} --changes ${history.changes} --bytes ${history.bytes}`;
+    lines.push(`the default retention applies until you run: kv retention set ${limits}`);
+  }
+  if (summary.leased > 0) {
+    const todo = "before clients write, add them with: kv import SNAPSHOT --leased-ttl TIME";
+    lines.push(`the restore leaves out ${counted(summary.leased, "key")} with a TTL or lease; ${todo}`);
+  }
   return { options, lines };
 }
 
@@ -81,6 +90,7 @@ function refuseLosses(snapshot: Foundable, without: readonly Protection[]): void
     ["threshold", administratorThreshold > 1, `one administrator would replace ${administratorThreshold} approvals`],
     ["encryption", snapshot.contents.settings.clientsMustEncrypt, "clients would no longer have to encrypt"],
     ["owners", hasRules(snapshot), "keys under rules and quotas would lose their owners"],
+    ["retention", exceedsDefaultRetention(snapshot.contents.settings.history), "history would be deleted sooner"],
   ];
   const lost = losses.filter(([, applies]) => applies);
   if (lost.every(([name]) => without.includes(name))) return;

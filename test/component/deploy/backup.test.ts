@@ -13,7 +13,7 @@ const ID = "0123456789abcdef";
 const KV = `#!/bin/sh
 case $2 in
   save) echo "$DAY" >"$3$KEPT_AS"; exit \${SAVE:-0} ;;
-  verify) [ "$3" = --former-view ] || exit \${VERIFY:-0} ;;
+  verify) echo '{"revision":"'\${REVISION:-5}'"}'; [ "$3" = --former-view ] || exit \${VERIFY:-0} ;;
 esac`;
 let top: string;
 
@@ -79,6 +79,43 @@ describe.skipIf(process.platform !== "linux")("the quorate-backup script", () =>
     expect(backUp(13)).toMatchObject({ status: 1, stderr: expect.stringContaining("20300112T030000Z.qsnap") });
     expect(days()).toEqual([11, 13]);
     expect(backUp(14).status).toBe(0);
+  });
+
+  test("deletes nothing after the revision went back, until the operator removes the note", () => {
+    for (const day of [11, 12]) backUp(day);
+    const failed = { status: 1, stderr: expect.stringContaining("went back from revision 5 to 0") };
+    expect(backUp(13, { REVISION: "0" })).toMatchObject(failed);
+    expect(backUp(14, { REVISION: "9" })).toMatchObject(failed);
+    expect(days()).toEqual([11, 12, 13, 14]);
+    rmSync(inFolder("WRITES-LOST"));
+    expect(backUp(15, { REVISION: "9" }).status).toBe(0);
+    expect(days()).toEqual([14, 15]);
+  });
+
+  test("keeps the cluster file and its addresses if they are the copies in the backup folder", () => {
+    writeFileSync(join(top, "cluster.json.addresses"), "addresses");
+    backUp(11);
+    expect(backUp(12, { KV_CLUSTER: inFolder("cluster.json") }).status).toBe(0);
+    for (const name of ["cluster.json", "cluster.json.addresses"])
+      expect(readFileSync(inFolder(name))).toEqual(readFileSync(join(top, name)));
+  });
+
+  test("does not replace the copy of the cluster file with one that kv rejects", () => {
+    backUp(11);
+    const good = readFileSync(inFolder("cluster.json"), "utf8");
+    writeFileSync(join(top, "cluster.json"), good.slice(0, -3));
+    expect(backUp(12, { SAVE: "2" }).status).toBe(2);
+    expect(readFileSync(inFolder("cluster.json"), "utf8")).toBe(good);
+  });
+
+  test("names no key file if KV_IDENTITY_DATA is set", () => {
+    writeFileSync(join(top, "bin/kv"), KV.replace("case", '[ -z "$KV_IDENTITY" ] || exit 2\ncase'));
+    expect([backUp(11).status, backUp(12, { KV_IDENTITY_DATA: "{}" }).status]).toEqual([2, 0]);
+  });
+
+  test("ignores CDPATH", () => {
+    backUp(11, { CDPATH: "." });
+    expect(days()).toEqual([11]);
   });
 
   test("accepts variables from a .env file with CRLF", () => {

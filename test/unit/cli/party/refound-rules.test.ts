@@ -27,6 +27,7 @@ const shop = client("alice/shop", ["alice/shop/", "lost/", "names/"], { parent: 
 const brief = client("alice/brief", ["temporary/"], { parent: lapsing.id });
 const orphan = client("alice/orphan", ["alice/"], { parent: client("alice", []).id });
 const stolen = client("alice/stolen", []);
+const dave = client("dave", []);
 const erin = client("erin/app", ["erin/"]);
 
 let made: Parties;
@@ -36,9 +37,9 @@ beforeAll(async () => {
   made = await Parties.create();
   const keys = await Keys.create(made.folder.in("old"));
   const granted = [main, lapsing, shop, brief, orphan, erin];
-  const names = [...granted, stolen].map(({ id, name }) => ({ key: bytesOf(id), name }));
+  const names = [...granted, stolen, dave].map(({ id, name }) => ({ key: bytesOf(id), name }));
   names.push({ key: keys.cluster.view.administrators[0] as Uint8Array, name: "alice" });
-  const first = { level: 7, names, grants: granted.map(({ grant }) => grant), revoked: [stolen.id] };
+  const first = { level: 7, names, grants: granted.map(({ grant }) => grant), revoked: [stolen.id, dave.id] };
   const policy = Object.entries({ ".quorate/rule/names/": "owned shared" });
   const joint = (entries: string[][]) =>
     encodeJointWrite({
@@ -109,7 +110,34 @@ test("kv party found --from-snapshot without --keep preserves write rules, quota
     "erin/app",
     "alice/orphan",
   ]);
-  expect(out).toMatch(/\nowners +alice, erin: any current or future party with one of these names inherits/);
+  expect(out).toMatch(/\nowners +alice, dave, erin: any current or future party with one of these names inherits/);
+});
+
+test.each([[[]], [["--keep"]]])(
+  "kv party found --from-snapshot %j gives a revoked party's client nothing",
+  async (keep) => {
+    const { executor, parties, out } = await founded(...from, ...keep);
+    expect(executor.governed.grants.rightsOf(parties.client("dave"), 2 * START_MS)).toBeNull();
+    expect(out).toMatch(new RegExp(`${hex(parties.client("dave"))} +dave +- +"dave/" +expired`));
+    const asked = await founded(...from, ...keep, "--clients", "own");
+    expect(asked.writes(asked.parties.client("dave"))).toEqual(["dave/"]);
+  },
+);
+
+test("kv party found --from-snapshot without --keep gives a limited party's client what both it and the default allow", async () => {
+  const { executor, alice, parties } = await founded(...from);
+  expect(executor.governed.grants.rightsOf(alice, 0)).toMatchObject({ read: ["r/"], write: ["alice/"] });
+  await parties.found("bob", NAMES.map((name) => parties.file(name)).reverse(), ...from);
+  expect(readFileSync(parties.of("bob", "charter.json"))).toEqual(readFileSync(parties.of("alice", "charter.json")));
+});
+
+test("kv party found does not replace a founding from a snapshot with an empty cluster", async () => {
+  const parties = copy();
+  await parties.foundWith("alice", ...from);
+  const before = parties.contents("alice");
+  const again = await parties.foundWith("alice", "--quota", "1MiB");
+  expect(again).toMatchObject({ code: 2, err: expect.stringContaining("add --from-snapshot again") });
+  expect(parties.contents("alice")).toEqual(before);
 });
 
 test("kv party found --from-snapshot --quota replaces the snapshot's default quota", async () => {

@@ -159,7 +159,7 @@ describe("kv party found --from-snapshot", () => {
     await oldCluster("--replicas", "7");
     await expectRefused(2, /f=2 needs 7 parties.*--faults 1/);
     expect((await refound("alice", "--faults", "1")).code).toBe(0);
-    await kv(["init", "--dir", parties.folder.in("new"), ...from(), "--without", "encryption"]);
+    await kv(["init", "--dir", parties.folder.in("new"), ...from(), "--without", "encryption,retention"]);
     expect(readClusterFile(parties.of("new", "cluster.json"))).toMatchObject({ f: 2, maxClients: 500 });
   });
 
@@ -238,7 +238,7 @@ describe("kv party found --from-snapshot", () => {
 describe("kv init --from-snapshot of a cluster with a client allowlist and the malicious fault model", () => {
   beforeEach(() => oldCluster("--fault-model", "malicious", "--rotation", "7"));
 
-  const WITHOUT = ["--without", "encryption"];
+  const WITHOUT = ["--without", "encryption,retention"];
 
   async function init(...options: string[]) {
     const { code, err } = await kv(["init", "--dir", parties.folder.in("new"), ...WITHOUT, ...options]);
@@ -270,6 +270,7 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
 
   test.for([
     [[], /no longer have to encrypt.*--without encryption/],
+    [["--without", "encryption"], /history would be deleted sooner.*--without encryption,retention/],
     [["--without", "owners"], /--without encryption/],
     [[...WITHOUT, "--mode", "cft"], /add --fault-model plain/],
   ] as const)("with %j, refuses to drop a protection, and creates nothing", async ([options, why]) => {
