@@ -21,7 +21,9 @@ import { loadServerConfig, newestViewBeside, SETTINGS, type ServerConfig } from 
 import { addressFault } from "./health/reachability.ts";
 import { serve } from "./library.ts";
 import { checkCertificate } from "./network/gateway/certificate.ts";
+import { refuseUnusable } from "./process/data-place.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
+import { refuseOtherData } from "./process/founded-with.ts";
 import { probe } from "./process/probe.ts";
 import { heapOptionBytes } from "./replica/heap.ts";
 import { memoryFor } from "./replica/process-memory.ts";
@@ -93,12 +95,15 @@ function configProgram(): Command {
     .description("Checks the configuration files without starting the replica or changing anything.")
     .exitOverride()
     .option("--config <file>", CONFIG_HELP)
-    .action(({ config: file }: { config?: string }) => {
+    .action(async ({ config: file }: { config?: string }) => {
       const config = loadServerConfig(file ?? null);
       const view = newestViewBeside(config);
       for (const warning of [...(config.warnings ?? []), ...addressWarnings(config, view)]) {
         process.stderr.write(`kv-server: warning: ${warning}\n`);
       }
+      // The replica may run as another user, so this user's permissions say nothing.
+      refuseUnusable(config.dataDir, () => undefined);
+      await refuseOtherData(config);
       if (config.tls) checkCertificate(config.tls, Date.now());
       const place = memberOf(view, config.replica) ? `of ${view.n}, f=${view.f}` : `(not a member of view ${view.id})`;
       process.stdout.write(
@@ -131,7 +136,7 @@ async function main(argv: readonly string[]): Promise<number> {
   try {
     if (argv[0] === "health") return await health(argv.slice(1));
     if (argv[0] === "config") {
-      configProgram().parse(argv.slice(1), { from: "user" });
+      await configProgram().parseAsync(argv.slice(1), { from: "user" });
       return 0;
     }
     let code = 0;

@@ -16,7 +16,7 @@ import { grpcListener, isGrpc } from "./grpc.ts";
 import { serveHttp2 } from "./http2.ts";
 import { JsonServer } from "./json.ts";
 import { Leader } from "./leader.ts";
-import { Login, type User } from "./login.ts";
+import { followPassword, Login, type User } from "./login.ts";
 import { Monitoring } from "./monitoring.ts";
 import { type AskReplicas, Reports } from "./reports.ts";
 import { routesOf } from "./routes.ts";
@@ -37,6 +37,8 @@ export interface ApiServerOptions {
   readonly tls?: TlsFiles | undefined;
   /** If unset, every caller is served. */
   readonly user?: User | undefined;
+  /** Reads `user` again, so that a new password needs no restart. */
+  readonly readUser?: (() => User) | undefined;
   readonly warn: (text: string) => void;
 }
 
@@ -107,12 +109,23 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
       (/^upgrade: *websocket/im.test(first.toString("latin1")) ? webSockets : http1).emit("connection", socket);
       socket.resume();
     });
+  const disconnectAll = (): void => {
+    // Newest first, so that a TLS socket is destroyed before the TCP socket that it uses.
+    for (const socket of [...sockets].reverse()) socket.destroy();
+  };
+  const stopFollowing =
+    options.readUser &&
+    followPassword(login, options.readUser, (text) => {
+      warn(text);
+      // A stream's token is checked only when it begins.
+      disconnectAll();
+    });
   return {
     url: `${scheme}://${address}`,
     async close() {
       const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
-      // Newest first, so that a TLS socket is destroyed before the TCP socket that it uses.
-      for (const socket of [...sockets].reverse()) socket.destroy();
+      stopFollowing?.();
+      disconnectAll();
       await Promise.all([closed, store.finish(), store.watches.close()]);
     },
   };

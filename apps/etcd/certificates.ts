@@ -49,7 +49,11 @@ function refusalLogger(warn: (text: string) => void): (error: Error & { code?: s
 }
 
 function contentOf({ cert, key, ca }: TlsFiles): TlsFiles {
-  return { cert: pemOf(cert), key: pemOf(key), ca: ca === undefined ? undefined : trustedCertificates(pemOf(ca)) };
+  return {
+    cert: pemOf(cert),
+    key: pemOf(key),
+    ca: ca === undefined ? undefined : trustedCertificates(authoritiesIn(ca)),
+  };
 }
 
 /** A file can be empty during a rewrite. Node.js would treat that as no certificate, or as the default CAs. */
@@ -57,4 +61,10 @@ function pemOf(path: string): string {
   const text = readFileSync(path, "utf8");
   if (text.includes("-----END ")) return text;
   throw Object.assign(new Error(`${path} is not PEM`), { code: "ERR_TLS_NOT_PEM" });
+}
+
+function authoritiesIn(path: string): string {
+  const text = pemOf(path);
+  if (text.includes("CERTIFICATE-----")) return text;
+  throw Object.assign(new Error(`${path} holds no certificate`), { code: "ERR_TLS_NOT_PEM" });
 }

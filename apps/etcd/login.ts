@@ -2,7 +2,7 @@
  * Checks the password and the token of the API server's only user. Without a user, it answers as etcd does while
  * authentication is off, so no password is ever accepted unchecked.
  */
-import { createHash, createHmac, timingSafeEqual } from "node:crypto";
+import { createHash, createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { authenticationFailed, authenticationOff, invalidToken, noUser } from "./errors.ts";
 
 export interface User {
@@ -11,10 +11,20 @@ export interface User {
 }
 
 export class Login {
-  readonly #token: string | null;
+  #token: string | null;
+  #isLocked = false;
 
   constructor(user?: User) {
     this.#token = user ? tokenOf(user) : null;
+  }
+
+  /** Returns whether the token has changed. Null refuses everybody. */
+  replace(user: User | null): boolean {
+    if (user === null && this.#isLocked) return false;
+    const before = this.#token;
+    this.#isLocked = user === null;
+    this.#token = user ? tokenOf(user) : randomBytes(32).toString("hex");
+    return this.#token !== before;
   }
 
   get isRequired(): boolean {
@@ -46,4 +56,22 @@ function tokenOf({ name, password }: User): string {
 function isSame(given: string, expected: string): boolean {
   const digest = (text: string): Buffer => createHash("sha256").update(text).digest();
   return timingSafeEqual(digest(given), digest(expected));
+}
+
+const REREAD_MS = 1_000;
+
+/** Applies a new password within a second, and calls `onChange`. Returns the function that stops this. */
+export function followPassword(login: Login, read: () => User, onChange: (text: string) => void): () => void {
+  const timer = setInterval(() => {
+    let user: User | null = null;
+    let text = "the password has changed; clients must log in again";
+    try {
+      user = read();
+    } catch (error) {
+      // Whoever deletes or empties the file wants the old password to stop working.
+      text = `nobody can log in: ${(error as Error).message}`;
+    }
+    if (login.replace(user)) onChange(text);
+  }, REREAD_MS);
+  return () => clearInterval(timer);
 }

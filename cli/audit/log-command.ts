@@ -52,6 +52,7 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
   let isCovered = true;
   /** Administrators' statements have no revision, so the filters use that of the preceding change. */
   let revision = 0;
+  let endMs = 0;
   await visit(archive, {
     begin({ executor }) {
       const { instance, timestampMs } = executor.applied;
@@ -62,6 +63,7 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
       if (lacksSome && (sinceMs > 0 || fromRevision > 0)) isCovered = false;
       if (!isCovered) io.endWithStdout?.(false);
       begun = true;
+      endMs = timestampMs;
     },
     async batch(audited, replay) {
       let text = "";
@@ -76,7 +78,8 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
       }
       if (text !== "") await writeOut(io, text);
       revision = replay.executor.revision;
-      return replay.executor.applied.timestampMs <= untilMs && revision <= toRevision;
+      endMs = replay.executor.applied.timestampMs;
+      return endMs <= untilMs && revision <= toRevision;
     },
     finding({ type, text }) {
       whole = false;
@@ -86,7 +89,18 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
     remark: warn,
   });
   if (!whole) return EXIT.REFUSED;
+  if (reachesBeyond(request, { revision, endMs })) {
+    warn(`the archive ends at revision ${revision}, ${timeText(endMs)}; update it with kv audit follow`);
+    return EXIT.NOT_FOUND;
+  }
   return isCovered ? EXIT.OK : EXIT.NOT_FOUND;
+}
+
+/** Without an end, a request means "up to the archive's end", unless it also begins after that. */
+function reachesBeyond(request: LogRequest, { revision, endMs }: { revision: number; endMs: number }): boolean {
+  const { sinceMs, untilMs, fromRevision, toRevision } = request;
+  if (toRevision <= revision || untilMs <= endMs) return false;
+  return Number.isFinite(Math.min(toRevision, untilMs)) || sinceMs > endMs || fromRevision > revision + 1;
 }
 
 interface Context {

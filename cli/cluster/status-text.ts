@@ -301,10 +301,12 @@ function diskLines({ replicas, needsProposals }: ClusterStatus): string[] {
   const { freeableBytes, asideBytes = 0 } = disk;
   const parts = [`disk: up to ${formatBytes(bytesOnDisk(disk))} (replica ${replica})`];
   if (freeableBytes) {
-    const how = status.history ? ` with kv compact${needsProposals ? " --propose" : ""}` : "";
+    const how = status.history ? ` with kv compact --all${needsProposals ? " --propose" : ""}` : "";
     parts.push(`about ${formatBytes(freeableBytes)} can be freed${how}`);
   }
-  if (asideBytes > 0) parts.push(`${formatBytes(asideBytes)} in old stores under aside/, which you may delete`);
+  const mayHoldLostWrites = replicas.some(({ status }) => status?.alarms?.some(({ code }) => code === "OTHER_HISTORY"));
+  const advice = mayHoldLostWrites ? "which may hold lost writes; keep them" : "which you may delete";
+  if (asideBytes > 0) parts.push(`${formatBytes(asideBytes)} in old stores under aside/, ${advice}`);
   return [parts.join("; ")];
 }
 

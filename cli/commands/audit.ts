@@ -132,8 +132,8 @@ function logCommand(io: Io, end: (code: number) => void): Command {
         notes:
           "Each line shows the revision, time, writer, put or delete, key and value, oldest first. Changes in one transaction share a\n" +
           "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +
-          "party added or revoked. Gaps and corruption are reported on stderr, and the exit code is then 4. It is 1 if --since or\n" +
-          "--from-revision asks for changes from before the archive's beginning.\n" +
+          "party added or revoked. Gaps and corruption are reported on stderr, and the exit code is then 4. It is 1 if a time or\n" +
+          "a revision asks for changes from before the archive's beginning, or after its end.\n" +
           `${TRUST} Otherwise the\ncommand trusts the cluster file in the archive.`,
         json:
           'one line each: a change as kv watch prints it, with "timeMs", "writer" (null if a lease ended) and "writerName" if it has one; ' +

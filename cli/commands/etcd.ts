@@ -101,18 +101,18 @@ function listenOptions(options: EtcdOptions): ListenOptions {
     const todo = "use --allow-remote with --password-file or --tls-client-ca, or with --allow-anyone to check nobody";
     throw usageError(`${listen.host} is not a loopback address, and ${risk}; ${todo}`);
   }
-  const plain = { ...listen, user: userOf(options) };
+  const { user } = options;
+  if (user !== undefined && passwordFile === undefined)
+    throw usageError("--user can be used only with --password-file");
+  const readUser = passwordFile === undefined ? undefined : () => userOf(user, passwordFile);
+  const plain = { ...listen, user: readUser?.(), readUser };
   if (tlsCert === undefined && tlsKey === undefined && tlsClientCa === undefined) return plain;
   if (tlsCert === undefined || tlsKey === undefined) throw usageError("TLS needs both --tls-cert and --tls-key");
   return { ...plain, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
 }
 
 /** @throws CommandExit (usage); QuorateError KEY_FILE_PERMISSIONS */
-function userOf({ user, passwordFile }: EtcdOptions): ListenOptions["user"] {
-  if (passwordFile === undefined) {
-    if (user === undefined) return undefined;
-    throw usageError("--user can be used only with --password-file");
-  }
+function userOf(user: string | undefined, passwordFile: string): NonNullable<ListenOptions["user"]> {
   if (user === "") throw usageError("--user is empty");
   let password: string;
   try {
@@ -122,7 +122,7 @@ function userOf({ user, passwordFile }: EtcdOptions): ListenOptions["user"] {
   }
   refuseReadable(passwordFile);
   // Guesses are not throttled, so the length must defeat them.
-  if (/^.{16,}$/.test(password)) return { name: user ?? "root", password };
+  if (/^.*$/.test(password) && password.trim().length >= 16) return { name: user ?? "root", password };
   throw usageError(
     `${passwordFile} must hold one line of at least 16 characters; generate one with: openssl rand -hex 32`,
   );

@@ -14,7 +14,7 @@ import { limitOption, parseRevision } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
-import { EXIT, type ExitCode } from "../terminal/exit.ts";
+import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
@@ -128,11 +128,8 @@ export function countCommand(io: Io): Command {
 export function compactCommand(io: Io): Command {
   return withJointOptions(new Command("compact"), { compares: false })
     .description("discard the history before a revision (needs all rights, or --propose)")
-    .addArgument(
-      new Argument("[revision]", "oldest revision that remains readable (default: the current revision)").argParser(
-        parseRevision,
-      ),
-    )
+    .addArgument(new Argument("[revision]", "oldest revision that remains readable").argParser(parseRevision))
+    .option("--all", "discard all history before the current revision")
     .addHelpText(
       "after",
       helpTail({
@@ -141,10 +138,13 @@ export function compactCommand(io: Io): Command {
           "Changes remain readable until they are 30 seconds old, so that running watches do not miss any. Disk space is then freed.\n" +
           "Exit code 4 if the history has already been compacted to a later revision.",
         json: '{"oldest":"12"}',
-        examples: ["kv compact 12", "kv compact", "kv compact --propose"],
+        examples: ["kv compact 12", "kv compact --all", "kv compact --all --propose"],
       }),
     )
-    .action(async (revision: bigint | undefined, options: JointOptions, command: Command) => {
+    .action(async (revision: bigint | undefined, options: JointOptions & { all?: true }, command: Command) => {
+      if (revision === undefined && !options.all)
+        throw usageError("specify the oldest revision to keep, or discard all history with --all");
+      if (revision !== undefined && options.all) throw usageError("specify either a revision or --all");
       const globals = globalsOf(command);
       if (proposes(options)) {
         const before = revision ?? (await withKv(globals, io, (kv) => kv.historyState())).revision;
@@ -159,7 +159,7 @@ export function compactCommand(io: Io): Command {
         if (!(error instanceof QuorateError && error.code === "NOT_PERMITTED")) throw error;
         throw new QuorateError(
           error.code,
-          `${stripAdvice(error.message)}; administrators can compact together: kv compact --propose`,
+          `${stripAdvice(error.message)}; administrators can compact together: kv compact ${revision ?? "--all"} --propose`,
           error.detail,
         );
       });

@@ -10,7 +10,8 @@ import type { Io } from "../terminal/io.ts";
 const ADDRESS = "127.0.0.1:7300";
 
 interface MirrorOptions {
-  readonly prefix: string;
+  readonly prefix?: string;
+  readonly all?: true;
   readonly listen: Address;
   readonly every: number;
 }
@@ -19,7 +20,8 @@ export function mirrorCommand(io: Io): Command {
   const parseAddress = addressParser(ADDRESS);
   return new Command("mirror")
     .description("serve the keys under a prefix over HTTP, with proofs, until Ctrl-C")
-    .requiredOption("--prefix <prefix>", 'a prefix that a quorum of replicas lists under "mirrored" in node.yaml')
+    .option("--prefix <prefix>", 'a prefix that a quorum of replicas lists under "mirrored" in node.yaml')
+    .addOption(new Option("--all", 'serve every key; the replicas must list "" under "mirrored"').conflicts("prefix"))
     .addOption(
       new Option("--listen <host:port>", "address to listen on; port 0 picks a free port")
         .argParser(parseAddress)
@@ -44,7 +46,9 @@ export function mirrorCommand(io: Io): Command {
     .action(async (options: MirrorOptions, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
-      const fault = mirroredFault([options.prefix]);
+      const prefix = options.all ? "" : options.prefix;
+      if (prefix === undefined) throw usageError("specify --prefix, or serve every key with --all");
+      const fault = mirroredFault([prefix]);
       if (fault !== null) throw usageError(`--prefix: ${fault}`);
       if (chooseCluster(globals).file.mode === "cft") {
         const why =
@@ -53,7 +57,7 @@ export function mirrorCommand(io: Io): Command {
       }
       const { runMirror } = await import("../mirror/run-mirror.ts");
       await runMirror(globals, io, {
-        prefix: options.prefix,
+        prefix,
         listen: options.listen,
         everyMs: options.every,
         format,

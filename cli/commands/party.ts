@@ -161,7 +161,7 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
       ]
     : [
         `send ${partyFile} to each other party; it contains no secrets. When you have their files:`,
-        `  ${kv} party found --dir ${shellPath(dir)} *${PARTY_FILE_SUFFIX}`,
+        `  ${kv} party found --dir ${shellPath(dir)} --quota 1GiB *${PARTY_FILE_SUFFIX}`,
       ];
   await writeOut(io, [`created ${dir}: party ${name} at ${hostPort(host, basePort)}`, ...steps, ""].join("\n"));
 }

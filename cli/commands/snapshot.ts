@@ -8,7 +8,7 @@ import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { chooseCluster, chooseIdentity, globalsOf, helpTail, namedCluster, requireFormat } from "../input/globals.ts";
 import { anyClusterOption, trustedCluster } from "../input/trust.ts";
-import { deliver, destinationAt } from "../snapshot/destination.ts";
+import { deliver, destinationAt, refuseOtherFile } from "../snapshot/destination.ts";
 import { DOUBTS, keepDoubted } from "../snapshot/doubted.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -40,7 +40,7 @@ export function snapshotCommand(io: Io): Command {
 function saveCommand(io: Io): Command {
   return new Command("save")
     .description("save a snapshot of the running cluster, without interrupting it")
-    .argument("<file>", "file to write (replaced after the new one is verified), a pipe or a device, or - for stdout")
+    .argument("<file>", "file to write (it replaces only this cluster's snapshot), a pipe or a device, or - for stdout")
     .option("--stale", "accept a snapshot that may lack acknowledged writes; this is faster, and needs no quorum")
     .addHelpText(
       "after",
@@ -64,6 +64,7 @@ function saveCommand(io: Io): Command {
       const format = requireFormat(globals, ["simple", "json"]);
       const destination = destinationAt(path, io);
       const choice = chooseCluster(globals);
+      refuseOtherFile(destination, choice.file.clusterId);
       const identity = await readIdentityFile(chooseIdentity(globals, choice));
       const { SnapshotCluster } = await import("../snapshot/cluster.ts");
       const cluster = await SnapshotCluster.open({ io, globals, choice, identity, chain: await knownChain(choice) });

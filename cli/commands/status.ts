@@ -21,7 +21,7 @@ import { chooseCluster, clusterPathOf, globalsOf, helpTail, requireFormat } from
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, reading } from "../proposal/connection.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
-import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { sizesOf } from "./init.ts";
 
@@ -95,8 +95,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "Exit code 3 if the cluster cannot order writes, or is split. If the reports do not show a voting quorum, the command confirms\n" +
           "this with a no-op request. Exit code 4 if the replicas refuse to report. Exit code 5 if the cluster serves, but a member is\n" +
           "accused or an alarm needs action; with --check also if a member does not vote, or lags. LEVEL_LOW, TIME_AHEAD and the alarms\n" +
-          "of a self-repair need none. With --watch, the last report counts, and Ctrl-C gives 0. --timeout limits the wait for each\n" +
-          "replica (default: 2s).\n" +
+          "of a self-repair need none. With --watch, the last report counts, and Ctrl-C gives 0, or 3 with --count. --timeout limits the\n" +
+          "wait for each replica (default: 2s).\n" +
           "LAG is the number of instances by which a replica trails the most advanced one. NAME appears if members have names and a\n" +
           "quorum confirms them. -o table adds CHECKPOINT (the latest one; + while another is in progress), LOG (instances retained),\n" +
           "DISK (size of the data directory) and WATCHES (client watches).\n" +
@@ -193,6 +193,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       if (options.watch) {
         const last = await watch(io, { next, assess, format, ...options });
         if (last) end(conclude(io, last));
+        else if (options.count !== undefined)
+          throw new CommandExit(EXIT.UNAVAILABLE, `interrupted before report ${options.count}, which --count asks for`);
         return;
       }
       let seen = await judged(file, isDeepStrictEqual(file, known) ? first : fetchStatus(file, asking));

@@ -47,6 +47,10 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
     const source = io.env.QUORATE_REPLICA === undefined ? config.file : "QUORATE_REPLICA";
     throw usageError(`${source} belongs to replica ${config.replica}, not to replica ${options.replica}`);
   }
+  if (chosen && chosen.file.clusterId !== config.clusterFile.clusterId) {
+    const why = `the replica with the data in ${config.dataDir} does not belong to the cluster of ${chosen.path}`;
+    throw usageError(`${why}; check --config, and --cluster or KV_CLUSTER`);
+  }
   const chain = await newestChain(globals, io, { config, named: chosen });
   const admin = adminOf(config, chain);
   await refuseRunning(config, admin);
@@ -89,9 +93,9 @@ async function newestChain(
   { config, named }: { config: ServerConfig; named: ClusterChoice | null },
 ): Promise<ViewChain> {
   const local: ClusterChoice = { path: config.clusterPath, file: config.clusterFile };
-  await followViews(globals, io, named?.file.clusterId === local.file.clusterId ? named : local);
+  await followViews(globals, io, named ?? local);
   const own = await knownChain(local);
-  if (named?.file.clusterId !== config.clusterFile.clusterId) return own;
+  if (!named) return own;
   const other = await knownChain(named);
   return other.newest.id > own.newest.id ? other : own;
 }

@@ -4,7 +4,9 @@ import { rename } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
+import { readLimited } from "../../platform/read-limited.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import { refuseProtectedFile } from "../input/protected-files.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { inTmpdir } from "../local/scratch-space.ts";
@@ -40,6 +42,20 @@ export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Des
   refuseProtectedFile(path);
   if (!stat.isFile() || SYSTEM_FOLDERS.test(resolve(path))) return { type: "pipe", path };
   return { type: "file", path: realpathSync(path) };
+}
+
+/** Enough for the beginning of the cluster file, which is a snapshot's first record. */
+const HEAD_BYTES = 4_096;
+
+/** Only an empty file or a snapshot of the same cluster may be replaced. @throws CommandExit (usage) */
+export function refuseOtherFile(to: Destination, clusterId: string): void {
+  if (to.type !== "file" || !statOf(to.path)?.size) return;
+  const head = readLimited(to.path, HEAD_BYTES).toString("latin1");
+  const isSnapshot = head.startsWith(SNAPSHOT_MAGIC);
+  const [, owner = clusterId] = /"clusterId": *"(\w+)"/.exec(head) ?? [];
+  if (isSnapshot && owner === clusterId) return;
+  const what = isSnapshot ? "is a snapshot of another cluster" : "is not a snapshot";
+  throw usageError(`${to.path} ${what}, so it will not be overwritten; choose another file, or delete it first`);
 }
 
 function statOf(path: string): Stats | undefined {

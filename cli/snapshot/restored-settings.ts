@@ -74,7 +74,8 @@ export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored 
     lines.push(`the default retention applies until you run: kv retention set ${limits}`);
   }
   if (summary.leased > 0) {
-    const todo = "before clients write, add them with: kv import SNAPSHOT --leased-ttl TIME";
+    const todo =
+      "before clients write, add them with: kv snapshot dump FILE --cluster OLD | kv import - --leased-ttl TIME";
     lines.push(`the restore leaves out ${counted(summary.leased, "key")} with a TTL or lease; ${todo}`);
   }
   return { options, lines };

@@ -3,6 +3,7 @@
  */
 
 import { randomBytes } from "node:crypto";
+import { lstatSync, realpathSync, statSync } from "node:fs";
 import { readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { ADDRESSES_SUFFIX } from "../../protocol/membership/address-list.ts";
 import { VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
@@ -11,9 +12,20 @@ import type { ViewStore } from "../connections/view-follower.ts";
 /** Enough for thousands of views. */
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Where `kv` keeps the views that it has verified. */
+/**
+ * Where `kv` keeps the views that it has verified. For a symbolic link, that is next to its target if more views are
+ * known there, because otherwise retired keys would count again.
+ */
 export function viewsBeside(clusterPath: string): string {
-  return `${clusterPath}${VIEWS_SUFFIX}`;
+  const own = `${clusterPath}${VIEWS_SUFFIX}`;
+  try {
+    if (!lstatSync(clusterPath).isSymbolicLink()) return own;
+    const target = `${realpathSync(clusterPath)}${VIEWS_SUFFIX}`;
+    return statSync(target).size > (statSync(own, { throwIfNoEntry: false })?.size ?? 0) ? target : own;
+  } catch {
+    // The cluster file does not exist yet, or its target has no views.
+    return own;
+  }
 }
 
 export function addressesBeside(clusterPath: string): string {

@@ -110,9 +110,9 @@ export function endedWith(status: EndStatus): QuorateError {
 
 const ADVICE: Readonly<Record<string, string>> = {
   STORAGE_FULL:
-    'the replicas\' disks are nearly full; free disk space or, unless kv status says "disk full", delete keys and then the history (kv compact, or kv compact --propose)',
+    'the replicas\' disks are nearly full; free disk space or, unless kv status says "disk full", delete keys and then the history (kv compact --all, with --propose among parties)',
   MEMORY_FULL:
-    "the replicas' memory is nearly full, so new keys are rejected; delete keys and then the history (kv compact, or kv compact --propose), or give the replicas more memory",
+    "the replicas' memory is nearly full, so new keys are rejected; delete keys and then the history (kv compact --all, with --propose among parties), or give the replicas more memory",
 };
 
 export function refusedBy(call: Call, reason: string): QuorateError {

@@ -8,7 +8,7 @@ import type { DriverLogger } from "../ports/logger.ts";
 export const SPACE_INTERVAL_US = 1_000_000;
 
 const REFUSED = "commands that add data are refused with STORAGE_FULL once more than f replicas are low";
-const COMPACT = "or delete keys and then compact the history (kv compact, or kv compact --propose)";
+const COMPACT = "or delete keys and then compact the history (kv compact --all, with --propose among parties)";
 const LOW: Readonly<Record<DiskShortage, string>> = {
   bytes: `free disk space is below diskReserveBytes: ${REFUSED}; free up disk space, ${COMPACT}`,
   inodes: `the disk has few free inodes (see df -i): ${REFUSED}; delete other files on it, whatever their size`,

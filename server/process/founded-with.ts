@@ -11,7 +11,7 @@ import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterFileText, clusterOf } from "../../protocol/membership/cluster.ts";
 import { editsOf, findUnhashedEdit } from "../../protocol/membership/cluster-edits.ts";
-import type { ServerConfig } from "../config.ts";
+import { FOUNDING_MARKER, type ServerConfig } from "../config.ts";
 
 const COPY = "founded-with.json";
 
@@ -36,10 +36,36 @@ export async function openUnlessEdited<T>(config: Config, open: () => Promise<T>
   return opened;
 }
 
+/**
+ * What `openUnlessEdited` would refuse, as far as the files show it without opening the stores.
+ * @throws QuorateError CLUSTER_MISMATCH
+ */
+export async function refuseOtherData(config: Config): Promise<void> {
+  const { dataDir, cluster, clusterFile } = config;
+  const copy = join(dataDir, COPY);
+  const kept = await readFile(copy)
+    .then((bytes) => (hasStores(dataDir) ? clusterOf(nodeCrypto, clusterFileFrom(bytes, copy)) : null))
+    .catch(() => null);
+  const prepared = await readFile(join(dataDir, FOUNDING_MARKER), "utf8")
+    .then((text) => (JSON.parse(text) as { clusterId?: string }).clusterId)
+    .catch(() => undefined);
+  if ((kept && kept.id !== cluster.id) || (prepared && prepared !== clusterFile.clusterId)) {
+    const why = `${dataDir} belongs to a different cluster; check dataDir and the cluster file of this replica`;
+    throw new QuorateError("CLUSTER_MISMATCH", why, { field: "cluster" });
+  }
+  if (kept && kept.genesis !== cluster.genesis)
+    throw new QuorateError("CLUSTER_MISMATCH", await editedText(config, copy), { field: "genesis" });
+  await refuseUnhashedEdit(config, copy);
+}
+
+function hasStores(dataDir: string): boolean {
+  return ["journal", "state"].some((store) => existsSync(join(dataDir, store)));
+}
+
 async function refuseUnhashedEdit(config: Config, copy: string): Promise<void> {
   const { dataDir, cluster, clusterFile, clusterPath, replica } = config;
   // After kv recover, nothing is left that was executed with the copy.
-  if (!["journal", "state"].some((store) => existsSync(join(dataDir, store)))) return;
+  if (!hasStores(dataDir)) return;
   const edit = await readFile(copy)
     .then((bytes) => {
       const kept = clusterFileFrom(bytes, copy);

@@ -30,13 +30,17 @@ export function probe(config: ServerConfig, path: "/livez" | "/readyz"): Promise
     const silent = ({ code }: NodeJS.ErrnoException): void => {
       resolve({ ok: false, text: `${url} is not responding (${code === "ABORT_ERR" ? "ETIMEDOUT" : code})` });
     };
-    get(url, { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
-      let text = "";
-      response.setEncoding("utf8").on("error", silent);
-      response.on("data", (part: string) => {
-        text = `${text}${part}`.slice(0, TEXT_CHARACTERS_MAX);
-      });
-      response.on("end", () => resolve({ ok: response.statusCode === 200, text: text.trim() }));
-    }).on("error", silent);
+    get(
+      `${url}?replica=${config.clusterFile.clusterId.toLowerCase()}.${config.replica}`,
+      { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) },
+      (response) => {
+        let text = "";
+        response.setEncoding("utf8").on("error", silent);
+        response.on("data", (part: string) => {
+          text = `${text}${part}`.slice(0, TEXT_CHARACTERS_MAX);
+        });
+        response.on("end", () => resolve({ ok: response.statusCode === 200, text: text.trim() }));
+      },
+    ).on("error", silent);
   });
 }

@@ -76,7 +76,7 @@ export interface HeapFigures {
 }
 
 const REFUSED =
-  "commands that add keys are refused with MEMORY_FULL once more than f replicas are low; delete keys and then compact the history (kv compact, or kv compact --propose)";
+  "commands that add keys are refused with MEMORY_FULL once more than f replicas are low; delete keys and then compact the history (kv compact --all, with --propose among parties)";
 const MORE_MEMORY = "give this replica more memory, and raise QUORATE_HEAP_MIB if it is set";
 const HEAP_ALARM = `the heap, which holds all keys, is nearly full: ${REFUSED}, or ${MORE_MEMORY}`;
 const PROCESS_ALARM = `the process is close to its memory limit: ${REFUSED}, or raise the limit; a larger heap does not help`;

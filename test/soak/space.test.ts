@@ -30,8 +30,10 @@ test("kv compact frees disk space without further writes, and lagging or wiped r
   await write(kv, (at) => `${at % 10 === 0 ? "kept" : "gone"}/${at}`, 400, 64 * 1024);
   await kv.deletePrefix("gone/");
   await eventually(async () => expect((await diskOf(0)).freeableBytes).toBeGreaterThan(80 * MIB), SOON);
-  expect((await cluster.kv(["status"])).stdout).toMatch(/^disk: up to .*; about .* MiB can be freed with kv compact$/m);
-  expect(await cluster.kv(["compact"])).toMatchObject({ code: 0 });
+  expect((await cluster.kv(["status"])).stdout).toMatch(
+    /^disk: up to .*; about .* MiB can be freed with kv compact --all$/m,
+  );
+  expect(await cluster.kv(["compact", "--all"])).toMatchObject({ code: 0 });
   for (const replica of [0, 1, 2])
     await eventually(async () => expect((await diskOf(replica)).used).toBeLessThan(9 * MIB), SOON);
   expect((await diskOf(0)).freeableBytes).toBe(0);

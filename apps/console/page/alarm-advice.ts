@@ -13,7 +13,8 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CUT_OFF:
     "check this replica's network: firewalls, packet loss, and whether large packets pass (MTU). If several replicas have the alarm, check the members that it names",
   DISK_FULL: "free up what the alarm names; keys cannot be deleted in this state",
-  DISK_LOW: "free up disk space, or delete keys and then run `kv compact`; in a multi-party cluster, add `--propose`",
+  DISK_LOW:
+    "free up disk space, or delete keys and then run `kv compact --all`; in a multi-party cluster, add `--propose`",
   DISK_SLOW: "check the device, its I/O limits, and what else uses it",
   DISK_STALLED: "check the device, its mount and the kernel log. The replica resumes when the disk responds",
   DUPLICATE_REPLICA:

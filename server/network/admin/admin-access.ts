@@ -13,7 +13,7 @@
 
 import { timingSafeEqual } from "node:crypto";
 import { isThisMachine } from "../../../platform/this-machine.ts";
-import { utf8 } from "../../../protocol/base/bytes.ts";
+import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { BoxKeys } from "../../../protocol/crypto/noise.ts";
 import {
@@ -50,6 +50,7 @@ const ENCRYPT =
 const FOREIGN_HOST =
   "the Host header is not a name of this machine or cluster, so the request may come from a web page; use an IP address or " +
   "localhost, pass a client or administrator key to kv, or see admin.tokenFile in node.yaml";
+const WRONG_TOKEN = "the Authorization header does not hold the bearer token of admin.tokenFile";
 const SEAL = "encrypt and sign the request, as kv does";
 const HIDDEN =
   "this replica supports encrypted requests, but the client was told otherwise; a proxy or an attacker may have altered the response";
@@ -67,8 +68,16 @@ export class AdminAccess {
     return openRequest(crypto, { cluster, replica, own: keys() }, message);
   }
 
+  /** Whether a health check's `?replica=CLUSTER.ID` names another replica than this one. */
+  isMeantForOther(query: string): boolean {
+    const meant = new URLSearchParams(query).get("replica");
+    return meant !== null && meant !== `${hex(this.#options.cluster)}.${this.#options.replica}`;
+  }
+
   /** Why the caller may not read the status or the metrics, or null. */
   refusesStatus(request: AccessRequest): string | null {
+    const sendsPassword = /^(bearer|basic)\b/i.test(request.authorization);
+    if (sendsPassword && this.#options.token !== null && !this.#hasToken(request)) return WRONG_TOKEN;
     const isOpen = this.#isOpenTo(request);
     if ((isOpen && this.#acceptsHost(request)) || this.#hasToken(request)) return null;
     if (!request.sealed) return isOpen ? FOREIGN_HOST : ENCRYPT;

@@ -98,6 +98,7 @@ const METRICS = "text/plain; version=0.0.4; charset=utf-8";
 const JSON_TYPE = "application/json; charset=utf-8";
 const BYTES = "application/octet-stream";
 const NOT_FOUND: Answer = { status: 404, type: TEXT, body: "not found\n" };
+const OTHER_REPLICA: Answer = { status: 409, type: TEXT, body: "another replica or cluster uses this port\n" };
 const UNKNOWN_CALLER = "";
 /** Large enough for any invitation. */
 const BODY_BYTES_MAX = 16 * 1024;
@@ -204,6 +205,7 @@ async function answerTo(options: Answering, request: AdminRequest): Promise<Answ
     if (!methods.includes(request.method)) return onlyFor(methods);
     const why = refusalOf(options, request);
     if (why !== null) return { status: 403, type: TEXT, body: `${why}\n` };
+    if (HEALTH_PATHS.has(request.path) && access?.isMeantForOther(request.query)) return OTHER_REPLICA;
     if (routes.snapshot && snapshot) return { type: BYTES, ...(await routes.snapshot(request)) };
     switch (request.path) {
       case "/livez":
@@ -229,6 +231,7 @@ async function answerTo(options: Answering, request: AdminRequest): Promise<Answ
   }
 }
 const PATHS = new Set(["/ready", "/livez", "/readyz", "/health", "/metrics", "/status", "/cluster.json"]);
+const HEALTH_PATHS = new Set(["/livez", "/readyz", "/health"]);
 const GUARDED = new Set(["/metrics", "/status", "/cluster.json"]);
 const SNAPSHOT_PATHS = new Set(["/snapshot/offer", "/snapshot/manifest", "/snapshot/chunk", "/snapshot/log"]);
 

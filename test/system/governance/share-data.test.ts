@@ -102,9 +102,9 @@ test.skipIf(process.platform !== "linux")(
     await expect(kv.put("names/elm", "mine")).rejects.toMatchObject({ code: "NOT_PERMITTED" });
     expect(await carol.run("kv put names/elm mine --cluster q/cluster.json")).toMatchObject({ code: 0 });
 
-    const refused = await alice.run("kv compact --cluster q/cluster.json");
-    expect(refused).toMatchObject({ code: 4, stderr: expect.stringContaining("kv compact --propose") });
-    expect(await approved((await proposed("kv compact")).id)).toBe("done");
+    const refused = await alice.run("kv compact --all --cluster q/cluster.json");
+    expect(refused).toMatchObject({ code: 4, stderr: expect.stringContaining("kv compact --all --propose") });
+    expect(await approved((await proposed("kv compact --all")).id)).toBe("done");
 
     expect((await proposed("kv client grant bob --write x/")).review).toMatch(/and removes: read every[^"]*"bob\/"/);
     expect(await approved((await proposed("kv client grant bob --add --write x/")).id)).toBe("done");

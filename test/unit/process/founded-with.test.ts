@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { setStoresAside } from "../../../cli/local/set-aside.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterFileText, clusterOf } from "../../../protocol/membership/cluster.ts";
-import { openUnlessEdited } from "../../../server/process/founded-with.ts";
+import { openUnlessEdited, refuseOtherData } from "../../../server/process/founded-with.ts";
 import { folderPerTest } from "../cli/streams.ts";
 import { Notary } from "../protocol/proofs/notary.ts";
 
@@ -28,6 +28,22 @@ test.each([
   await expect(start(edited)).rejects.toMatchObject({ code: "CLUSTER_MISMATCH" });
   expect(readFileSync(folder.in("founded-with.json"), "utf8")).toBe(clusterFileText(founded));
   expect(await start({ ...founded, members: founded.members.toReversed(), faultModel: "plain" })).toBe("opened");
+});
+
+test("a validation refuses the data of another cluster, and of an edited cluster file", async () => {
+  const validate = (clusterFile: ClusterFile) => {
+    const cluster = clusterOf(nodeCrypto, clusterFile);
+    return refuseOtherData({ dataDir: folder.path, cluster, clusterFile, clusterPath: "cluster.json", replica: 3 });
+  };
+  const other = { ...OPEN, clusterId: "1".repeat(64) };
+  writeFileSync(folder.in("founding.json"), JSON.stringify({ format: 1, clusterId: OPEN.clusterId }));
+  await expect(validate(other)).rejects.toThrow("belongs to a different cluster");
+  await validate(OPEN);
+  rmSync(folder.in("founding.json"));
+  await start(OPEN);
+  await validate(OPEN);
+  await expect(validate(other)).rejects.toThrow("belongs to a different cluster");
+  await expect(validate(CLOSED)).rejects.toThrow("was edited");
 });
 
 test("a replica that ran with an edited cluster file accepts the original after kv recover", async () => {

@@ -114,7 +114,7 @@ test.for([
   ["--password-file FILE", /at least 16 characters/],
 ] as const)("kv etcd %s is refused before it listens", async ([options, why]) => {
   const file = join(temporaryFolder(), "password");
-  writeFileSync(file, "\n", { mode: 0o600 });
+  writeFileSync(file, `${" ".repeat(20)}\n`, { mode: 0o600 });
   const { code, err } = await run(["etcd", ...options.replace("FILE", file).split(" ")]);
   expect([code, err]).toEqual([2, expect.stringMatching(why)]);
 });

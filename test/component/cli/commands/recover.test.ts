@@ -243,3 +243,11 @@ test("kv recover refuses and moves nothing while another process has LevelDB ope
   expect((await recover("--yes", "--force")).code).toBe(0);
   expect(readdirSync(data()).sort()).toEqual(["aside", "founding.json", "upgrades.json"]);
 });
+
+test("kv recover moves nothing if --cluster names another cluster than the replica's", async () => {
+  await kv(["init", "--dir", folder.in("other")]);
+  const files = ["--config", folder.in("c/replica-1/node.yaml"), "--cluster", folder.in("other/cluster.json")];
+  const { code, err } = await kv(["recover", "--replica", "1", ...files, "--yes", "--force"]);
+  expect([code, err]).toEqual([2, expect.stringContaining("does not belong to the cluster")]);
+  expect(readFileSync(data("journal/CURRENT"), "utf8")).toBe("journal");
+});

@@ -342,6 +342,22 @@ describe("the exit code of kv status", () => {
     expect([code, JSON.parse(out).health]).toEqual([3, "unavailable"]);
   });
 
+  test("is 3 if --watch is interrupted before the last report of --count", async () => {
+    const others = process.listeners("SIGINT");
+    answer = (replica) => {
+      for (const listener of process.listeners("SIGINT")) if (!others.includes(listener)) listener("SIGINT");
+      return good(replica);
+    };
+    expect(await status("--watch", "--count", "100")).toMatchObject({ code: 3, err: expect.stringMatching(/interr/) });
+    expect((await status("--watch")).code).toBe(0);
+  });
+
+  test("does not advise deleting stores that may hold lost writes", async () => {
+    const disk = { journalBytes: 1, stateBytes: 1, stagingBytes: 0, asideBytes: 9, low: false };
+    answer = (replica) => level(replica, { disk, ...(replica === 3 && alarms("OTHER_HISTORY")) });
+    expect((await status()).out).toContain("under aside/, which may hold lost writes; keep them");
+  });
+
   test("with --check is 0 although writes keep a member a little behind", async () => {
     const asked = [0, 0, 0, 0];
     answer = (replica) => {

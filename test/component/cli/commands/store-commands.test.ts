@@ -104,6 +104,7 @@ describe("the CLI at protocol level 2", () => {
     for (const _ of ["first", "again"]) {
       expect((await kv(["compact", "2", "-o", "json"])).out).toBe('{"oldest":"2"}\n');
     }
+    expect(await kv(["compact"])).toMatchObject({ code: 2, err: expect.stringContaining("--all") });
     expect(await kv(["compact", "1"])).toEqual({
       code: 4,
       out: "",

@@ -215,6 +215,19 @@ describe("a replica's admin HTTP port", () => {
       expect((await send("/status", FOREIGN)).status).toBe(200);
     });
 
+    test("refuses a wrong token from a local caller too", async () => {
+      await openWith({ token: "0123456789abcdef" });
+      expect((await send("/status", { authorization: "Bearer wrong" })).status).toBe(403);
+      expect((await send("/status", {})).status).toBe(200);
+    });
+
+    test("fails a health check that is meant for another replica or cluster", async () => {
+      await openWith({});
+      const own = Buffer.from(cluster, "latin1").toString("hex");
+      const statusFor = async (meant: string) => (await get(`/readyz?replica=${meant}`)).status;
+      expect(await Promise.all([`${own}.1`, `${own}.2`, "00.1"].map(statusFor))).toEqual([200, 409, 409]);
+    });
+
     test("answers a local request without Host", async () => {
       await openWith({});
       const socket = connect({ host: "127.0.0.1", port: admin.port });

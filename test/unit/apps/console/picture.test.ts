@@ -141,7 +141,7 @@ describe("the console's cluster summary", () => {
       {
         title: "Replica 0 has the alarm DISK_LOW",
         text: "12 MiB are free.",
-        todo: "Free up disk space, or delete keys and then run kv compact; in a multi-party cluster, add --propose.",
+        todo: "Free up disk space, or delete keys and then run kv compact --all; in a multi-party cluster, add --propose.",
       },
     ]);
   });

@@ -121,6 +121,16 @@ describe("kv audit log", () => {
     expect((await log("--key", "b", "--keys-only"))[0]).toHaveLength(5);
   });
 
+  it("exits with 1 if a bound lies beyond the archive's end", async () => {
+    const { audited, log } = await archived(story);
+    for (const bound of ["--to-revision 6", "--from-revision 7", "--until 2031-01-01", "--since 2031-01-01"]) {
+      const { code, err } = await kv(["audit", "log", audited.directory, ...bound.split(" ")]);
+      expect([bound, code, err]).toEqual([bound, 1, expect.stringContaining("the archive ends at revision 5")]);
+    }
+    await log("--to-revision", "5", "--until", "2031-01-01");
+    expect(await log("--from-revision", "6")).toEqual([]);
+  });
+
   it("lists a resent administrator command once, in log order, and omits one with a forged signature", async () => {
     const grant = encodeGrant({
       keys: new Uint8Array([...bob.signKey, ...bob.boxKey]),
