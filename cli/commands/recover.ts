@@ -21,7 +21,10 @@ export function recoverCommand(io: Io): Command {
       "the replica's node.yaml (default: none if QUORATE_ variables configure the replica, else the one next to the cluster file)",
     )
     .option("--yes", "do not ask for confirmation")
-    .option("--force", "continue even if the other replicas are split, or are not known to form a quorum")
+    .option(
+      "--force",
+      "continue even if the others are split or not known to form a quorum, or the data is another cluster's",
+    )
     .option("--wait", "wait until the replica has been restarted and is voting again")
     .addHelpText(
       "after",

@@ -13,6 +13,7 @@ import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
+import { holdsOtherCluster } from "../../server/process/founded-with.ts";
 import { listenAt, ownHost } from "../../server/process/listen-at.ts";
 import { followViews } from "../cluster/follow.ts";
 import { recoveryText } from "../cluster/status-text.ts";
@@ -50,6 +51,10 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
   if (chosen && chosen.file.clusterId !== config.clusterFile.clusterId) {
     const why = `the replica with the data in ${config.dataDir} does not belong to the cluster of ${chosen.path}`;
     throw usageError(`${why}; check --config, and --cluster or KV_CLUSTER`);
+  }
+  if (!options.force && (await holdsOtherCluster(config))) {
+    const why = `${config.dataDir} holds the data of another cluster than that of ${config.clusterPath}`;
+    throw usageError(`${why}; check dataDir and QUORATE_DATA_DIR, or add --force to move it aside`);
   }
   const chain = await newestChain(globals, io, { config, named: chosen });
   const admin = adminOf(config, chain);

@@ -57,7 +57,7 @@ export function refoundingOf(
   const strength = { level: old.summary.level, f: view.f, threshold: view.administratorThreshold };
   const always = { mode, faultModel, signedRequests, ...rotation, ...strength };
   const { open, maxClients, history, clientsMustEncrypt } = old.contents.settings;
-  const clients = options.clients ?? (open && options.keep ? "open" : "own");
+  const clients = options.clients ?? "own";
   // An open cluster keeps no names: it accepts revoked keys, which could then write as their former party.
   const names = hasRules && clients !== "open" ? namesToKeep(old, null, new Set()) : [];
   const inCharter = { snapshot, formerNames: some(names) };

@@ -123,7 +123,7 @@ function writtenOver(
   const why = `the replica in ${directory} has started, and these files and options would produce a different ${CLUSTER_FILE}`;
   const todo =
     `if the others already run that cluster, stop your replica, copy their ${CLUSTER_FILE} and ${CHARTER_FILE} into ${directory}, ` +
-    `delete ${CLUSTER_FILE + VIEWS_SUFFIX} there, and run: kv recover --cluster ${join(directory, CLUSTER_FILE)} --replica ${replica}; ` +
+    `delete ${CLUSTER_FILE + VIEWS_SUFFIX} there, and run: kv recover --force --cluster ${join(directory, CLUSTER_FILE)} --replica ${replica}; ` +
     "to found another cluster, all parties start over with kv party init, each in a new directory";
   throw new QuorateError("DIRECTORY_EXISTS", `${why}; ${todo}`, { directory });
 }

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
+import { COPY } from "./founded-with.ts";
 
 type Access = (path: string, mode: number) => void;
 
@@ -29,6 +30,21 @@ export function refuseUnusable(dataDir: string, access: Access = accessSync): vo
     requireAccess(dataDir, place, access);
     for (const name of readdirSync(place)) requireAccess(dataDir, join(place, name), access);
   }
+  refuseForeignFiles(dataDir);
+}
+
+/** A replica deletes or moves what it finds under its stores' names, so something must show that they are its own. */
+function refuseForeignFiles(dataDir: string): void {
+  if (existsSync(join(dataDir, COPY))) return;
+  const places = ["journal", "state", "staging", "removed"].map((store) => join(dataDir, store));
+  const namesIn = (place: string): string[] =>
+    statSync(place, { throwIfNoEntry: false })?.isDirectory() ? readdirSync(place) : [];
+  const present = places.filter((place) => existsSync(place));
+  if (present.flatMap(namesIn).some((name) => /^(CURRENT|LOCK|LOG|MANIFEST-\d+)$/.test(name))) return;
+  const foreign = present.find((place) => namesIn(place).some((name) => name !== "lost+found"));
+  if (foreign === undefined) return;
+  const why = `dataDir: ${foreign} holds files that no replica wrote, and a replica would delete or move them`;
+  throw new QuorateError("CONFIG_INVALID", `${why}; choose a directory of its own`, { dataDir });
 }
 
 /** Only a warning, because containers often run as root in another user's volume. Null if there is no risk. */

@@ -9,11 +9,11 @@ import { join } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { clusterFileText, clusterOf } from "../../protocol/membership/cluster.ts";
+import { type Cluster, clusterFileText, clusterOf } from "../../protocol/membership/cluster.ts";
 import { editsOf, findUnhashedEdit } from "../../protocol/membership/cluster-edits.ts";
 import { FOUNDING_MARKER, type ServerConfig } from "../config.ts";
 
-const COPY = "founded-with.json";
+export const COPY = "founded-with.json";
 
 type Config = Pick<ServerConfig, "dataDir" | "cluster" | "clusterFile" | "clusterPath" | "replica">;
 
@@ -41,21 +41,30 @@ export async function openUnlessEdited<T>(config: Config, open: () => Promise<T>
  * @throws QuorateError CLUSTER_MISMATCH
  */
 export async function refuseOtherData(config: Config): Promise<void> {
-  const { dataDir, cluster, clusterFile } = config;
-  const copy = join(dataDir, COPY);
-  const kept = await readFile(copy)
-    .then((bytes) => (hasStores(dataDir) ? clusterOf(nodeCrypto, clusterFileFrom(bytes, copy)) : null))
-    .catch(() => null);
-  const prepared = await readFile(join(dataDir, FOUNDING_MARKER), "utf8")
-    .then((text) => (JSON.parse(text) as { clusterId?: string }).clusterId)
-    .catch(() => undefined);
-  if ((kept && kept.id !== cluster.id) || (prepared && prepared !== clusterFile.clusterId)) {
+  const { dataDir, cluster } = config;
+  if (await holdsOtherCluster(config)) {
     const why = `${dataDir} belongs to a different cluster; check dataDir and the cluster file of this replica`;
     throw new QuorateError("CLUSTER_MISMATCH", why, { field: "cluster" });
   }
+  const kept = await keptCluster(dataDir);
   if (kept && kept.genesis !== cluster.genesis)
-    throw new QuorateError("CLUSTER_MISMATCH", await editedText(config, copy), { field: "genesis" });
-  await refuseUnhashedEdit(config, copy);
+    throw new QuorateError("CLUSTER_MISMATCH", await editedText(config, join(dataDir, COPY)), { field: "genesis" });
+  await refuseUnhashedEdit(config, join(dataDir, COPY));
+}
+
+export async function holdsOtherCluster({ dataDir, cluster, clusterFile }: Config): Promise<boolean> {
+  const kept = await keptCluster(dataDir);
+  const prepared = await readFile(join(dataDir, FOUNDING_MARKER), "utf8")
+    .then((text) => (JSON.parse(text) as { clusterId?: string }).clusterId)
+    .catch(() => undefined);
+  return Boolean((kept && kept.id !== cluster.id) || (prepared && prepared !== clusterFile.clusterId));
+}
+
+function keptCluster(dataDir: string): Promise<Cluster | null> {
+  const copy = join(dataDir, COPY);
+  return readFile(copy)
+    .then((bytes) => (hasStores(dataDir) ? clusterOf(nodeCrypto, clusterFileFrom(bytes, copy)) : null))
+    .catch(() => null);
 }
 
 function hasStores(dataDir: string): boolean {

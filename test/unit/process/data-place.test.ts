@@ -63,3 +63,12 @@ test("root is warned in another user's data directory, and nobody else is", () =
   expect(describeRootRisk(folder.in("data"), owner)).toBeNull();
   expect([describeRootRisk("/", 0), describeRootRisk(folder.in("none"), 0)]).toEqual([null, null]);
 });
+
+test.each(["staging", "removed", "state"])("the server rejects a data directory with a foreign %s/", (name) => {
+  mkdirSync(folder.in(name));
+  writeFileSync(folder.in(`${name}/notes.txt`), "mine");
+  expect(refusalOf(folder.path)).toMatchObject({ code: "CONFIG_INVALID", message: expect.stringContaining(name) });
+  mkdirSync(folder.in("journal"));
+  writeFileSync(folder.in("journal/CURRENT"), "");
+  expect(refusalOf(folder.path)).toBeNull();
+});

@@ -251,3 +251,11 @@ test("kv recover moves nothing if --cluster names another cluster than the repli
   expect([code, err]).toEqual([2, expect.stringContaining("does not belong to the cluster")]);
   expect(readFileSync(data("journal/CURRENT"), "utf8")).toBe("journal");
 });
+
+test("kv recover moves another cluster's data only with --force", async () => {
+  await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
+  await kv(["init", "--dir", folder.in("other")]);
+  writeFileSync(data("founded-with.json"), readFileSync(folder.in("other/cluster.json")));
+  expect(await recover("--yes")).toMatchObject({ code: 2, err: expect.stringContaining("data of another cluster") });
+  expect((await recover("--yes", "--force")).code).toBe(0);
+});

@@ -174,10 +174,11 @@ describe("kv party found --from-snapshot", () => {
     expect((await parties.start("alice")).executor.governed.names.get(app.id)).toBe("erin/app");
   });
 
-  test("--keep leaves a cluster open to all clients if it was, and refuses --clients open if it was not", async () => {
+  test("--keep leaves an open cluster open only with --clients open, which it refuses for another", async () => {
     await expectRefused(2, /cannot keep the grants/, "--keep", "--clients", "open");
     await oldCluster("--clients", "open");
-    expect((await refound("alice", "--keep")).err).toContain("the cluster is open");
+    expect(JSON.parse((await refound("alice", "--keep", "-o", "json")).out).settings.clients).toBe("own");
+    expect((await refound("alice", "--keep", "--clients", "open")).err).toContain("the cluster is open");
     expect((await parties.start("alice")).executor.governed.names.get(app.id)).toBe("erin/app");
   });
 
