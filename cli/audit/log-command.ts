@@ -60,7 +60,8 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
       const lacksSome = !begun && instance > 0 && sinceMs <= timestampMs && fromRevision <= revision;
       if (lacksSome) warn(`the archive begins after revision ${revision}, ${timeText(timestampMs)}`);
       // The batch at `timestampMs` and the change at `revision` are in the snapshot, not in the log.
-      if (lacksSome && (sinceMs > 0 || fromRevision > 0)) isCovered = false;
+      const endsBefore = untilMs <= timestampMs || toRevision <= revision;
+      if (lacksSome && (sinceMs > 0 || fromRevision > 0 || endsBefore)) isCovered = false;
       if (!isCovered) io.endWithStdout?.(false);
       begun = true;
       endMs = timestampMs;

@@ -222,6 +222,7 @@ describe("the command line with mirrors", () => {
     ["--reverse together with --mirror", "range --mirror http://127.0.0.1/ --reverse", "cannot be used with"],
     ["a mirror URL without http://", "get a --mirror localhost:7300", "must start with http://"],
     ["kv mirror without --prefix", "mirror", "--prefix"],
+    ["kv mirror --all without a client key file", "mirror --all --listen 127.0.0.1:0", "client.key does not exist"],
     ["a refresh interval that is not whole seconds", "mirror --prefix pub/ --every 1500ms", "whole seconds"],
     ["a --listen address without a host", "mirror --prefix pub/ --listen 7300", "127.0.0.1:7300"],
     ["kv mirror without a client key file", "mirror --prefix pub/ --listen 127.0.0.1:0", "client.key does not exist"],

@@ -196,6 +196,7 @@ describe("kv audit follow", () => {
     const logFrom = async (revision: string) =>
       (await kv(["audit", "log", audited.directory, "--from-revision", revision])).code;
     expect([await logFrom("4"), await logFrom("5")]).toEqual([1, 0]);
+    expect((await kv(["audit", "log", audited.directory, "--to-revision", "2"])).code).toBe(1);
   });
 
   it("fails with NOT_PERMITTED when the replicas refuse its key", async () => {

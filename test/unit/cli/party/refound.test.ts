@@ -10,8 +10,10 @@ import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { byRole, partyFileText, signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { readClusterFile } from "../../../../server/config.ts";
 import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
+import { lease, set } from "../../service/store/fixture.ts";
 import { History, Keys, START_MS } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";
 import { Parties } from "./parties.ts";
@@ -252,6 +254,17 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
     const clients = [parties.client("new"), founder].map(hex);
     expect(file).toMatchObject({ clients, faultModel: "malicious", rotation: 7, signedRequests: true });
     expect(err).toMatch(/keeps all rights.*grants of 3 clients are not restored.*kv client encryption required/s);
+  });
+
+  test("says how many keys with a lease it leaves out, and how to restore the retention", async () => {
+    const commands = [
+      { type: "grantLease", id: lease("l"), seconds: 600 } as const,
+      set("t", "1", { lease: lease("l") }),
+    ];
+    await save(
+      commands.reduce((history, each) => history.decide([history.request("ordered", encodeStoreCommand(each))]), truth),
+    );
+    expect((await init(...from())).err).toMatch(/kv retention set --seconds 7200.*leaves out 1 key .*--leased-ttl/s);
   });
 
   test("leaves a revoked client off the new allowlist", async () => {

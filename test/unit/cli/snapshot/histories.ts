@@ -58,7 +58,7 @@ export class Keys {
   }
 
   static async create(directory: string, ...options: string[]): Promise<Keys> {
-    await kv(["init", "--dir", directory, "--clients", "listed", ...options]);
+    await kv(["init", "--dir", directory, ...options]);
     return new Keys(directory);
   }
 
