@@ -53,7 +53,8 @@ export function timeoutOf(timeoutMs: number): number {
 /** Infinity and undefined mean no deadline. */
 export function deadlineOf(deadlineMs: number | undefined): number | undefined {
   if (deadlineMs === undefined || deadlineMs === Number.POSITIVE_INFINITY) return undefined;
-  if (Number.isSafeInteger(Math.floor(deadlineMs))) return Math.floor(deadlineMs);
+  // In a request, 0 means no deadline.
+  if (Number.isSafeInteger(Math.floor(deadlineMs))) return Math.floor(deadlineMs) || 1;
   const example = "such as Date.now() + 5_000";
   throw new QuorateError(
     "INVALID_ARGUMENT",

@@ -18,7 +18,15 @@ interface GivenGrant {
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GivenGrant): Uint8Array {
+export function grantBody({ keys, read = [], write = [], expiresMs }: GivenGrant): Uint8Array {
+  // In a grant, 0 means no expiry, but a caller's 0 usually comes from a missing value.
+  if (expiresMs !== undefined && !(Number.isSafeInteger(expiresMs) && expiresMs > 0))
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "expiresMs must be a time in milliseconds since 1970; omit it for no expiry",
+    );
+  if (!Array.isArray(read) || !Array.isArray(write))
+    throw new QuorateError("INVALID_ARGUMENT", "read and write must be arrays of prefixes");
   if (keys.length !== PUBLIC_KEYS_BYTES) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
@@ -32,7 +40,7 @@ export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GivenG
     );
   }
   const prefixes = (list: readonly Key[]): string[] => canonicalPrefixes(list.map((key) => latin1(boundOf(key))));
-  const body = { keys, expiresMs, read: prefixes(read), write: prefixes(write) };
+  const body = { keys, expiresMs: expiresMs ?? 0, read: prefixes(read), write: prefixes(write) };
   if (body.read.length + body.write.length === 0) {
     throw new QuorateError("INVALID_ARGUMENT", "a grant must include at least one prefix to read or to write");
   }

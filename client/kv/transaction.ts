@@ -101,7 +101,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * @throws UnknownOutcomeError: the errors of `Kv.put`. The `result` that `Kv.outcome` returns is then the result of
    *   the whole transaction.
    * @throws QuorateError DUPLICATE_KEY, TXN_TOO_LARGE, COMPACTED, LEASE_NOT_FOUND, LEVEL_TOO_LOW, and the errors of
-   *   `Kv.put`, except CONFLICT
+   *   `Kv.put`, except CONFLICT. After DECODE_FAILED the writes are done, and `detail.outcome` is "executed".
    * @example
    * ```ts
    * const txn = kv.txn().if(compare("seat/12").missing()).do(op.put("seat/12", "Ada")).else(op.get("seat/12"));
@@ -116,7 +116,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     const found: Findings = { ttls: new Set(), writes: false };
     const draft = draftOf(scope, this, found);
     const decode = (result: StoreResult) => resultOf(scope, this, result) as TxnResult<T, S, F>;
-    if (found.writes) return expiring.write(options, { ttls: [...found.ttls], command: draft }, decode);
+    if (found.writes) return expiring.write(options, { ttls: [...found.ttls], command: draft }, afterWrites(decode));
     return commands.read({ ...options, consistency: "linearizable" }, () => draft(noLease), decode);
   }
 
@@ -135,6 +135,19 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   ): Txn<T, S2, F2> {
     return new Txn(this.#parts, content, origins.get(this)?.lineage.derive(method));
   }
+}
+
+/** A value that the codec rejects fails the call, although the writes are done. Repeating it would write twice. */
+function afterWrites<R>(decode: (result: StoreResult) => R): (result: StoreResult) => R {
+  return (result) => {
+    try {
+      return decode(result);
+    } catch (error) {
+      if (!(error instanceof QuorateError && error.code === "DECODE_FAILED")) throw error;
+      const message = `the transaction was executed, but a result cannot be read: ${error.message}`;
+      throw new QuorateError(error.code, message, { ...error.detail, outcome: "executed" }, error.cause);
+    }
+  };
 }
 
 /** Replicas treat a transaction above the limits as malformed. @throws QuorateError TXN_TOO_LARGE */

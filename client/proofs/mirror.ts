@@ -97,7 +97,7 @@ export class Mirror<T = string> {
    * may have a newer one.
    * @throws the errors of `get`
    */
-  async *range(options: MirrorRangeOptions): AsyncGenerator<MirrorEntry<T>, void, undefined> {
+  async *range(options: MirrorRangeOptions = {}): AsyncGenerator<MirrorEntry<T>, void, undefined> {
     const { limit = Number.POSITIVE_INFINITY, pageSize = 0, ...rest } = options;
     const size = countOf(pageSize, "pageSize") || Number.POSITIVE_INFINITY;
     let continuation: string | undefined;

@@ -89,7 +89,7 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   const asked: readonly (Key | Bounds)[] = ranges ?? [key ?? options];
   if (asked.some(lacksItsKey)) {
     throw invalid(
-      'the key option is undefined, or ranges contains { key } instead of the key itself; for all keys, use prefix: ""',
+      'the key or its bounds are undefined, or ranges contains { key } instead of the key itself; for all keys, use prefix: ""',
     );
   }
   const joined = joinedRanges(asked.map((one) => rangeOf(scope, one)));
@@ -101,9 +101,13 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   );
 }
 
-/** Detects `{ key }` passed as bounds, which would select all keys and leak the whole store into the receipt. */
+/**
+ * Detects `{ key }` passed as bounds, and undefined bounds, which would select all keys and leak the whole store into
+ * the receipt.
+ */
 function lacksItsKey(one: Key | Bounds): boolean {
-  if (typeof one !== "object" || one === null || !("key" in one)) return false;
+  if (typeof one !== "object" || one === null || !["key", "prefix", "from", "to"].some((name) => name in one))
+    return false;
   const { prefix, from, to } = one as Bounds;
   return (prefix ?? from ?? to) === undefined;
 }

@@ -55,7 +55,7 @@ test("a healthy joiner draws no warning, and the keys and members of a small clu
 
 test("clients follow the only member to new ports, and a repeated command finds it after a restart", async () => {
   const { cluster, load, view, conclude } = await writing({ replicas: 1 });
-  const move = `set-address 0 ${portsFrom(await freeBasePort(1))}`;
+  const move = `set-address 0 --force ${portsFrom(await freeBasePort(1))}`;
   const forgetViews = () => rmSync(`${cluster.clusterPath}.views`);
   await view(move);
   forgetViews();
@@ -75,14 +75,14 @@ test.each([0, 1])(
     const { cluster, load, view, conclude } = await writing({ replicas: 1, settings: { workers } });
     const taken = await freeBasePort(1);
     for (const port of [taken, taken + 1, taken + 2]) await occupy(port);
-    await view(`set-address 0 ${portsFrom(taken)}`);
-    await view(`set-address 0 --client-port ${taken + 1} --peer-port ${taken}`);
+    await view(`set-address 0 --force ${portsFrom(taken)}`);
+    await view(`set-address 0 --force --client-port ${taken + 1} --peer-port ${taken}`);
     await cluster.kill(0, "SIGTERM");
     await cluster.startOne(0);
     await load.progress(20);
-    await view(`set-address 0 ${portsFrom(cluster.member(0).clientPort)}`);
-    await view(`set-address 0 --host ${NO_SUCH_HOST}`);
-    await view("set-address 0 --host 127.0.0.1");
+    await view(`set-address 0 --force ${portsFrom(cluster.member(0).clientPort)}`);
+    await view(`set-address 0 --force --host ${NO_SUCH_HOST}`);
+    await view("set-address 0 --force --host 127.0.0.1");
     await cluster.votes(0);
     await conclude();
   },
@@ -94,14 +94,14 @@ test("a member whose new peer port is taken raises an alarm, and survives later 
   const expectAlarms = (...codes: string[]) =>
     eventually(async () => expect((await cluster.status(0)).alarms.map(({ code }) => code)).toEqual(codes));
   await occupy(taken);
-  await view(`set-address 0 --peer-port ${taken}`);
+  await view(`set-address 0 --force --peer-port ${taken}`);
   await expectAlarms("PORT_UNAVAILABLE");
-  await view(`set-address 1 --peer-port ${taken + 1}`);
+  await view(`set-address 1 --force --peer-port ${taken + 1}`);
   await cluster.kill(0, "SIGTERM");
   await cluster.startOne(0);
   await cluster.votes(0);
   await expectAlarms("PORT_UNAVAILABLE");
-  await view(`set-address 0 --peer-port ${taken + 2}`);
+  await view(`set-address 0 --force --peer-port ${taken + 2}`);
   await expectAlarms();
   await conclude();
 });
@@ -111,7 +111,7 @@ test("the alarm for a taken client port clears when the port becomes free", asyn
   const port = await freeBasePort(1);
   const other = createServer((socket) => socket.destroy()).listen(port, "127.0.0.1");
   onTestFinished(() => void other.close());
-  await view(`set-address 0 --client-port ${port}`);
+  await view(`set-address 0 --force --client-port ${port}`);
   await eventually(async () => expect((await cluster.status(0)).alarms).toMatchObject([{ code: "PORT_UNAVAILABLE" }]));
   other.close();
   await eventually(async () => expect((await cluster.status(0)).alarms).toEqual([]));
@@ -121,17 +121,17 @@ test("the alarm for a taken client port clears when the port becomes free", asyn
 test("clients of the only member find it although another cluster has its new port", async () => {
   const { cluster, view, conclude } = await writing({ replicas: 1 });
   const other = await TestCluster.start({ replicas: 1 });
-  await view(`set-address 0 --client-port ${other.member(0).clientPort}`);
+  await view(`set-address 0 --force --client-port ${other.member(0).clientPort}`);
   expect(await cluster.kv(["put", "k", "v"])).toMatchObject({ code: 0 });
-  await view(`set-address 0 --client-port ${cluster.member(0).clientPort}`);
+  await view(`set-address 0 --force --client-port ${cluster.member(0).clientPort}`);
   await conclude();
 });
 
 test("a member gets its address back after a wrong host, and recovers from a lost disk although its old ports are taken", async () => {
   const { cluster, view, conclude } = await writing({});
   const [{ clientPort }, port] = [cluster.member(3), await freeBasePort(1)];
-  await view(`set-address 3 --host ${NO_SUCH_HOST}`);
-  await view(`set-address 3 --host 127.0.0.1 ${portsFrom(port)}`);
+  await view(`set-address 3 --force --host ${NO_SUCH_HOST}`);
+  await view(`set-address 3 --force --host 127.0.0.1 ${portsFrom(port)}`);
   await votesAt(port + 2);
   await cluster.wipe(3);
   for (const old of [clientPort, clientPort + 1, clientPort + 2]) await occupy(old);

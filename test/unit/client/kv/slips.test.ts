@@ -1,6 +1,7 @@
 /** Natural mistakes with transactions and values are refused, and correct programs are not. */
 import { expect, test } from "vitest";
-import { compare, json, type Kv, type Operation, op } from "../../../../client/index.ts";
+import { deadlineOf } from "../../../../client/base/arguments.ts";
+import { compare, json, type Kv, newIdentity, type Operation, op } from "../../../../client/index.ts";
 import { awaitResult } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
 
@@ -109,3 +110,20 @@ test("a watch reports what was written between its call and its loop", () =>
     expect((await revisions.next()).value).toMatchObject({ changes: [{ key: "between" }] });
     await Promise.all([changes.return(), revisions.return()]);
   }));
+
+test("a commit says that it was executed if the codec rejects one of its results", () =>
+  play(async (kv) => {
+    await kv.put("a", "not JSON");
+    const commit = kv.withCodec(json()).txn().do(op.put("b", 1), op.get("a")).commit();
+    await expect(commit).rejects.toMatchObject({ code: "DECODE_FAILED", detail: { outcome: "executed", key: "a" } });
+    expect(await kv.count()).toBe(2);
+  }));
+
+test("an undefined bound gives no receipt of all keys, and 0 is no expiry or deadline that never comes", async () => {
+  const { kv } = await connectedToService();
+  for (const options of [{ prefix: undefined }, { ranges: ["a", { from: undefined }] }])
+    await expect(kv.receipt(options)).rejects.toThrow("its bounds are undefined");
+  const identity = newIdentity();
+  await expect(kv.addClient({ identity, name: "a/b", read: ["a"], expiresMs: 0 })).rejects.toThrow("omit it");
+  expect(deadlineOf(0)).toBe(1);
+});
