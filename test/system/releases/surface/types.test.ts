@@ -14,6 +14,9 @@ import { programOf, typeBreaks } from "./type-breaks.ts";
 /** The internal constructors of `Kv` and `Txn` take `KvParts`, which no program can obtain. */
 const PARTS = ["Kv() needs more arguments", "Txn(parts).expiring is required", "Txn(parts).leases is required"];
 
+/** In all releases it was a constant. Each restore now has its own, so that no two use the same revisions. */
+const VARIABLE_OFFSET = ".origin.revisionOffset was 4294967296, is number";
+
 const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Only `loadServerConfig` can make a configuration and the view in it, and it sets these.
   [RELEASE.v0_1_0_level0]: [
@@ -70,7 +73,8 @@ test.skipIf(MISSING !== null)(
     );
     for (const release of RELEASES) {
       const breaks = ENTRIES.flatMap((entry) => typeBreaks(program, pathOf(entry, release), pathOf(entry)));
-      expect.soft([...new Set(breaks)].sort(), release).toEqual(KNOWN[release].toSorted());
+      const unintended = breaks.filter((text) => !text.endsWith(VARIABLE_OFFSET));
+      expect.soft([...new Set(unintended)].sort(), release).toEqual(KNOWN[release].toSorted());
     }
   },
 );
