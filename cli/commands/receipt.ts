@@ -13,6 +13,7 @@ import { type Io, writeOut } from "../terminal/io.ts";
 import { timeText } from "../terminal/text.ts";
 
 interface ReceiptCommandOptions extends RangeBounds {
+  readonly all?: true;
   readonly revision?: bigint;
   readonly changesAfter?: bigint;
   readonly file?: string;
@@ -25,6 +26,7 @@ export function receiptCommand(io: Io): Command {
     .addOption(bytesOption("--prefix <prefix>", "all keys with this prefix"))
     .addOption(bytesOption("--from <key>", "start of the key range (inclusive)"))
     .addOption(bytesOption("--to <key>", "end of the key range (exclusive)"))
+    .addOption(new Option("--all", "every key, with its value").conflicts(["prefix", "from", "to"]))
     .addOption(
       new Option("--revision <revision>", "prove the keys as they were at this revision").argParser(parseRevision),
     )
@@ -74,11 +76,17 @@ function parseAfter(text: string): bigint {
 
 /** Selecting all keys must be explicit, or an unset variable would leak the whole store. */
 function keysOf(key: string | undefined, options: ReceiptCommandOptions): ReceiptOptions {
-  const hasBounds = (options.prefix ?? options.from ?? options.to) !== undefined;
-  if (key !== undefined && hasBounds) throw usageError("KEY cannot be used together with --prefix, --from or --to");
+  const { all, prefix, from, to } = options;
+  const hasBounds = (all ?? prefix ?? from ?? to) !== undefined;
+  if (key !== undefined && hasBounds)
+    throw usageError("KEY cannot be used together with --prefix, --from, --to or --all");
   if (key !== undefined) return { key: keyArgument(key, options) };
+  if (prefix === "" || (from === "" && to === undefined)) {
+    const empty = `${prefix === "" ? "--prefix" : "--from"} is empty; is a variable not set?`;
+    throw usageError(`${empty} For a receipt that reveals every key and value, write --all`);
+  }
   if (hasBounds || options.changesAfter !== undefined) return rangeOf(options);
-  throw usageError("specify a KEY, a --prefix ('' for all keys), or --from and --to; see kv receipt --help");
+  throw usageError("specify a KEY, a --prefix, --from and --to, or --all; see kv receipt --help");
 }
 
 function takenText(format: "simple" | "json" | "raw", { receipt, evidence }: Taken, file: string | null): string {
@@ -88,7 +96,9 @@ function takenText(format: "simple" | "json" | "raw", { receipt, evidence }: Tak
     return `${JSON.stringify({ receipt: text, file, revision, timeMs, view, signers, evidence })}\n`;
   if (file === null) return text;
   if (format === "raw") return revision;
-  return `saved ${file}: revision ${revision} at ${timeText(timeMs)}, signed by replicas ${signers.join(", ")}\n`;
+  const count = text.match(/^(put|delete) /gm)?.length ?? 0;
+  const held = `${count} ${/^changes /m.test(text) ? "change" : "key"}${count === 1 ? "" : "s"}`;
+  return `saved ${file}: revision ${revision} at ${timeText(timeMs)}, signed by replicas ${signers.join(", ")}; it holds ${held}\n`;
 }
 
 export interface ReceiptOption {

@@ -1,6 +1,7 @@
 /**
  * Chooses what a write's receipt covers. For a put, that is its key; for other writes, the changes at their revision. A
- * write that changed nothing has no revision of its own, so its receipt shows the keys that it named.
+ * write that changed nothing has no revision of its own, so its receipt shows the keys that it named,
+ * but only the values that it read.
  */
 
 import { utf8 } from "../../client/base/codecs.ts";
@@ -27,6 +28,8 @@ export interface Subject {
   readonly changed: boolean;
   /** How many deletions the receipt must show. */
   readonly deletions?: number;
+  /** The only values that the receipt may reveal. Without this, it has all. */
+  readonly values?: readonly Uint8Array[];
 }
 
 export function subjectOf(done: Done): Subject {
@@ -35,16 +38,18 @@ export function subjectOf(done: Done): Subject {
   const changes = (ranges: Keys[]): ReceiptOptions => ({ ranges, revision, changesAfter: revision - 1n });
   if (done.type === "put") return { asked: keys([done.key]), changed: true };
   if (done.type === "delete") {
-    if (done.deleted === 0) return { asked: keys([done.keys]), changed: false };
+    if (done.deleted === 0) return { asked: keys([done.keys]), changed: false, values: [] };
     return { asked: changes([done.keys]), changed: true, deletions: done.deleted };
   }
   const { txn, committed } = done;
+  const named = (): Omit<Subject, "changed"> => ({
+    asked: keys(namedIn(txn, committed)),
+    values: valuesIn(txn, committed),
+  });
   // The results were lost, so request the keys themselves; their stamps show what changed.
-  if (committed.results === null) return { asked: keys(namedIn(txn, committed)), changed: true };
+  if (committed.results === null) return { ...named(), changed: true };
   const written = writtenBy(txn, committed);
-  return written.length === 0
-    ? { asked: keys(namedIn(txn, committed)), changed: false }
-    : { asked: changes(bridged(written)), changed: true };
+  return written.length === 0 ? { ...named(), changed: false } : { asked: changes(bridged(written)), changed: true };
 }
 
 function executed(
@@ -66,6 +71,18 @@ function writtenBy(txn: NestedTxn<Uint8Array>, committed: Committed): Keys[] {
     if (operation.type === "txn") return writtenBy(operation, result as Committed);
     const hasChanged = operation.type === "put" || (result && "deleted" in result && Boolean(result.deleted));
     return hasChanged ? [keysOf(operation)] : [];
+  });
+}
+
+/** The values that the transaction is known to have read or written. */
+function valuesIn(txn: NestedTxn<Uint8Array>, committed: Committed): Uint8Array[] {
+  return executed(txn, committed).flatMap((operation, index) => {
+    if (operation.type === "put") return [operation.value];
+    const result = committed.results?.[index];
+    if (!result) return [];
+    if (operation.type === "txn") return valuesIn(operation, result as Committed);
+    const read = "entries" in result ? result.entries : [result];
+    return read.flatMap((entry) => ("value" in entry && entry.value instanceof Uint8Array ? [entry.value] : []));
   });
 }
 

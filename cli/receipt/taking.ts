@@ -3,7 +3,9 @@
 import { levelTooLow } from "../../client/base/results.ts";
 import { declinedError } from "../../client/proofs/declines.ts";
 import type { Receipt, ReceiptOptions } from "../../client/proofs/receipt-types.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
+import { parseReceipt, receiptText } from "../../protocol/proofs/receipt.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import type { Globals } from "../input/globals.ts";
 import { CommandExit, EXIT, endingOf } from "../terminal/exit.ts";
@@ -63,14 +65,14 @@ export async function writeAndTake<T>(globals: Globals, io: Io, name: string, st
     });
     const result = await steps.write(kv);
     await steps.report(result);
-    const { asked, changed, deletions } = subjectOf(steps.done(result));
+    const { asked, changed, deletions, values } = subjectOf(steps.done(result));
     try {
       const receipt = await kv.receipt({ graceMs: GRACE_MS, ...asked });
       // A large prefix is deleted over several revisions, and the receipt would show only the last.
       if (deletions !== undefined && receipt.text.match(/^delete /gm)?.length !== deletions) {
         throw declinedError("NOTE_TOO_LARGE");
       }
-      await saved(io, receipt, file);
+      await saved(io, values ? revealingOnly(values, receipt) : receipt, file);
     } catch (error) {
       const state = changed
         ? `the write was made at revision ${asked.revision}, so do not repeat it`
@@ -83,6 +85,15 @@ export async function writeAndTake<T>(globals: Globals, io: Io, name: string, st
       );
     }
   });
+}
+
+function revealingOnly(values: readonly Uint8Array[], receipt: Receipt): Receipt {
+  const allowed = new Set(values.map((value) => latin1(value)));
+  const parts = parseReceipt(receipt.text);
+  return {
+    ...receipt,
+    text: receiptText({ ...parts, values: parts.values.filter((value) => allowed.has(latin1(value))) }),
+  };
 }
 
 async function beforeWrite<T>(check: () => T | Promise<T>): Promise<T> {

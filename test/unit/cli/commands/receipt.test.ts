@@ -54,6 +54,19 @@ describe("kv receipt", () => {
     expect(await shown("--changes-after 2 --revision 3")).toEqual(["b=x"]);
   });
 
+  test("covers all keys only with --all, and says how many it holds", async () => {
+    const { kv, file, proven } = commands();
+    for (const key of ["a", "b"]) await kv(["put", key, "1"]);
+    for (const option of ["--prefix", "--from"]) {
+      const refused = await kv(["receipt", option, "", "--file", file]);
+      expect(refused).toMatchObject({ code: 2, err: expect.stringContaining("write --all") });
+    }
+    expect(existsSync(file)).toBe(false);
+    expect((await kv(["receipt", "--all", "--file", file])).out).toMatch(/; it holds 2 keys\n$/);
+    expect(proven().entries).toMatchObject([{ key: "a" }, { key: "b" }]);
+    expect((await kv(["receipt", "--changes-after", "1", "--file", file])).out).toMatch(/; it holds 1 change\n$/);
+  });
+
   test("saves the receipt with --file, and prints its metadata with -o json", async () => {
     const { kv, file, proven } = commands();
     await kv(["put", "a", "1"]);
@@ -69,6 +82,8 @@ describe("kv receipt", () => {
   test.each([
     ["a call without a key or range", ""],
     ["a key together with --prefix", "a --prefix a"],
+    ["a key together with --all", "a --all"],
+    ["--prefix together with --all", "--prefix a --all"],
     ["--prefix together with --to", "--prefix a --to b"],
     ["a range whose start is after its end", "--from b --to a"],
     ["a --changes-after that is not a number", "a --changes-after x"],
@@ -132,9 +147,27 @@ describe("kv put, delete and txn with --receipt", () => {
   test("the receipt of a transaction that changes nothing shows the current state of its keys", async () => {
     const { kv, file, proven } = commands();
     await kv(["put", "a", "1"]);
-    expect((await kv(["txn", "--receipt", file], "if a missing\nput a 2\nelse\ndelete b\n")).code).toBe(4);
+    expect((await kv(["txn", "--receipt", file], "if a missing\nput a 2\nelse\nget a\ndelete b\n")).code).toBe(4);
     expect(proven()).toMatchObject({ kind: "keys", entries: [{ key: "a", value: "1" }] });
     expect(proven().get("b")).toBe(null);
+  });
+
+  test("the receipt of a transaction that changes nothing reveals only the values that it read", async () => {
+    const { kv, file, proven } = commands();
+    for (const key of ["compared", "counted/1", "listed/1", "read"]) await kv(["put", key, `of ${key}`]);
+    const revealed = () =>
+      [...readFileSync(file, "utf8").matchAll(/^value (.*)$/gm)].map(([, value = ""]) => atob(value));
+    expect((await kv(["txn", "--receipt", file], "if compared exists\ndelete none\n")).code).toBe(0);
+    expect([proven().entries.map(({ key }) => key), revealed()]).toEqual([["compared"], []]);
+    expect((await kv(["verify", file])).code).toBe(0);
+    expect((await kv(["txn", "--receipt", file], "if compared missing\nget compared\nelse\nget read\n")).code).toBe(4);
+    expect(revealed()).toEqual(["of read"]);
+    const reads = [
+      { type: "count", prefix: "counted/" },
+      { type: "txn", do: [{ type: "range", prefix: "listed/" }] },
+    ];
+    expect(await kv(["txn", "--receipt", file], JSON.stringify({ do: reads }))).toMatchObject({ code: 0, err: "" });
+    expect([proven().entries.length, revealed()]).toEqual([2, ["of listed/1"]]);
   });
 
   test("the write is not sent if the receipt file cannot be created", async () => {
