@@ -215,7 +215,8 @@ function usageText(io: Io, directory: string, view: View): string {
   const kv = programWord("kv", io);
   // The printed commands need no --cluster if they find this cluster by default.
   const isDefault =
-    directory === DEFAULT_DIRECTORY && !readVariable(io.env, "KV_CLUSTER") && !readVariable(io.env, "KV_CLUSTER_DATA");
+    directory === DEFAULT_DIRECTORY &&
+    (readVariable(io.env, "KV_CLUSTER") ?? readVariable(io.env, "KV_CLUSTER_DATA")) === undefined;
   const cluster = isDefault ? "" : sameCluster({ cluster: join(directory, "cluster.json") });
   return [
     "",

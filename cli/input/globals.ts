@@ -27,6 +27,9 @@ import { FORMATS, type Format } from "../terminal/io.ts";
 export const DEFAULT_TIMEOUT_MS = 5_000;
 export const DEFAULT_DIRECTORY = ".kv";
 
+/** Ends the name that stands for the file of an empty variable. No such file exists, so no default replaces it. */
+const EMPTY = " (empty)";
+
 export interface Globals {
   readonly cluster?: string;
   readonly identity?: string;
@@ -119,10 +122,20 @@ export function takeFileContents(program: Command, { env }: Pick<Io, "env">, war
       program.setOptionValueWithSource(option, `$${variable}`, "env");
     }
     const content = readContentVariable(env, variable);
-    if (!content) continue;
-    variableFiles.set(name, content);
-    program.setOptionValueWithSource(option, name, "env");
+    if (content) {
+      variableFiles.set(name, content);
+      program.setOptionValueWithSource(option, name, "env");
+    } else if (program.getOptionValue(option) === undefined) {
+      const empty = [variable, `${variable}_DATA`].find((each) => readVariable(env, each) === "");
+      if (empty) program.setOptionValueWithSource(option, `$${empty}${EMPTY}`, "env");
+    }
   }
+}
+
+/** @throws CommandExit (usage) */
+function refuseEmptyVariable(path: string, flag: string): void {
+  if (!path.startsWith("$KV_") || !path.endsWith(EMPTY)) return;
+  throw usageError(`${path.slice(1, -EMPTY.length)} is empty; set it, specify ${flag}, or unset it to use the default`);
 }
 
 export function globalsOf(command: Command): Globals {
@@ -151,6 +164,7 @@ export function clusterPathOf({ cluster }: Pick<Globals, "cluster">): string {
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
 export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice {
   const path = clusterPathOf(globals);
+  refuseEmptyVariable(path, "--cluster");
   let bytes: Uint8Array;
   try {
     bytes = variableFiles.get(path) ?? readLimited(path);
@@ -165,6 +179,7 @@ export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice 
 /** The path of the client's key file. @throws QuorateError KEY_FILE_UNREADABLE */
 export function chooseIdentity(globals: Globals, cluster: ClusterChoice): string {
   const path = globals.identity ?? join(dirname(cluster.path), "client.key");
+  refuseEmptyVariable(path, "--identity");
   if (fileExists(path)) return path;
   if (globals.identity === undefined && variableFiles.has(cluster.path))
     throw new QuorateError("KEY_FILE_UNREADABLE", "with KV_CLUSTER_DATA, set KV_IDENTITY_DATA or specify --identity");

@@ -1,4 +1,5 @@
 /** Command lines as scripts produce them from a variable that is empty, missing, quoted or ends in CR. */
+import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { expect, test } from "vitest";
 import { takesAnyBytes } from "../../../../cli/input/exact-arguments.ts";
@@ -6,7 +7,9 @@ import { refuseScriptMistakes } from "../../../../cli/input/script-mistakes.ts";
 import { buildProgram } from "../../../../cli/program.ts";
 import { writeOut } from "../../../../cli/terminal/io.ts";
 import { readSettings } from "../../../../server/config.ts";
-import { kv, testIo } from "../streams.ts";
+import { folderPerTest, kv, testIo } from "../streams.ts";
+
+const folder = folderPerTest();
 
 test.each([
   ["kv put rejects an empty --receipt", ["put", "k", "v", "--receipt", ""], "--receipt is empty"],
@@ -106,3 +109,25 @@ test.each([
 test.each(["put --help", "help put", "--version"])("kv %s exits with 0", async (line) => {
   expect(await kv(line.split(" "))).toMatchObject({ code: 0, err: "" });
 });
+
+test.each(["KV_CLUSTER", "KV_CLUSTER_DATA", "KV_IDENTITY", "KV_IDENTITY_DATA"])(
+  "an empty %s selects no default, but its partner, an option, and a command without that file work",
+  async (name) => {
+    const env = { [name]: "" };
+    expect(await kv(["init", "--dir", folder.in("c")], { env })).toMatchObject({ code: 0 });
+    const [cluster, key] = [folder.in("c/cluster.json"), folder.in("c/client.key")];
+    const isKey = name.startsWith("KV_IDENTITY");
+    const [file, flag, others] = isKey ? [key, "--identity", ["--cluster", cluster]] : [cluster, "--cluster", []];
+    expect(await kv(["delete", "--prefix", "a/", ...others], { env })).toMatchObject({
+      code: 2,
+      err: expect.stringContaining(`${name} is empty; set it, specify ${flag}`),
+    });
+    expect(await kv(["id", ...others], { env })).toMatchObject({ code: 2, err: expect.stringContaining(name) });
+    expect(await kv(["id", flag, file], { env })).toMatchObject({ code: 0 });
+    const partner = name.endsWith("_DATA")
+      ? { [name.slice(0, -5)]: file }
+      : { [`${name}_DATA`]: readFileSync(file, "utf8") };
+    const both = { ...(isKey ? {} : { KV_IDENTITY: key }), ...env, ...partner };
+    expect(await kv(["id"], { env: both })).toMatchObject({ code: 0 });
+  },
+);
