@@ -175,6 +175,11 @@ class Walk {
       const why = `keys that are no longer in view ${this.#chain.newest.id}, so anyone who kept them could have forged it`;
       this.#find("former", `the end of the archive is proven only by ${why}; kv audit follow brings it up to date`);
     }
+    // Without a batch there is no certificate, whose keys would show that the archive is outdated.
+    if (!this.#hasFindings && this.#at?.instance === 0 && this.#chain.newest.id > 0) {
+      const why = `the archive has no instances, but the cluster has reached view ${this.#chain.newest.id}`;
+      this.#find("missing", `${why}; kv audit follow brings it up to date`);
+    }
     // Auditors compare their archives by the end of the newest file, so the replay must have ended there too.
     if (!this.#hasFindings && this.#at?.instance !== tail.last.instance) {
       const ends = `ends at instance ${tail.last.instance}, but other files continue to instance ${this.#at?.instance}`;

@@ -49,6 +49,17 @@ describe("kv audit check", () => {
     expect(await audited.check()).toMatchObject({ code: 4, findings: found.map((type) => ({ type })) });
   });
 
+  it("reports an archive that was cut before its first instance, if a later view is known", async () => {
+    const audited = await Audited.create();
+    const history = puts(audited.history, 3);
+    await audited.once(history);
+    const file = join(audited.directory, "00000001.qlog");
+    const { histories } = await readLogFile(file);
+    truncateSync(file, readFileSync(file).indexOf(histories[0] as Uint8Array) + 1);
+    history.rotate(0).publishViews();
+    expect(await audited.findings("--cluster", history.keys.clusterPath)).toEqual(["missing"]);
+  });
+
   it("passes again once kv audit follow has refetched the lost last log file", async () => {
     const { audited, file } = await threeFiles();
     rmSync(file(3));
