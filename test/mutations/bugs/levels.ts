@@ -254,4 +254,13 @@ export const BUGS: readonly Mutation[] = [
     find: "SINCE.snapshottedRevocations",
     replace: "SINCE.requestBounds",
   },
+  {
+    name: "shared-revocation-refused-below-its-level",
+    breaks: "safety",
+    rule: "9: revoking a shared lease by its id alone is refused only from level 12 on",
+    foundBy: "test/unit/service/store/shared-leases.test.ts",
+    file: "server/service/store/leases.ts",
+    find: "SINCE.sharedRevocations",
+    replace: "SINCE.requestBounds",
+  },
 ];
