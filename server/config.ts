@@ -221,6 +221,21 @@ export interface NodeSettings {
  *   REPLICA_RETIRED
  */
 export function loadServerConfig(file: string | null, overrides: ConfigOverrides = {}): ServerConfig {
+  return loadConfig(file, overrides, replicaIdentity);
+}
+
+/** Like `loadServerConfig`, but does not read the replica's key. */
+export function loadKeylessConfig(file: string | null, overrides: ConfigOverrides = {}): KeylessConfig {
+  return loadConfig(file, overrides, () => null);
+}
+
+export type KeylessConfig = Omit<ServerConfig, "identity">;
+
+function loadConfig<I>(
+  file: string | null,
+  overrides: ConfigOverrides,
+  identityOf: (at: Parameters<typeof replicaIdentity>[0]) => I,
+): KeylessConfig & { readonly identity: I } {
   const settings = readSettings(file, overrides);
   const { node, beside, sources } = settings;
   const clusterPath = beside(node.cluster);
@@ -233,9 +248,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
   const addresses = readAddresses(`${clusterPath}${ADDRESSES_SUFFIX}`, cluster.view);
   const keyPath = beside(node.keyFile);
   const dataDir = beside(node.dataDir);
-  const identity = naming(sources.get("keyFile"), () =>
-    replicaIdentity({ keyPath, member, cluster, clusterPath, dataDir }),
-  );
+  const identity = naming(sources.get("keyFile"), () => identityOf({ keyPath, member, cluster, clusterPath, dataDir }));
   const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin.tokenFile, beside));
   if (token !== null && node.admin.access === "all") {
     const why = "admin.tokenFile protects nothing while admin.access is all; remove one of them";

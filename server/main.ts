@@ -24,6 +24,7 @@ import { checkCertificate } from "./network/gateway/certificate.ts";
 import { refuseUnusable } from "./process/data-place.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
 import { refuseOtherData } from "./process/founded-with.ts";
+import { checkOriginFile } from "./process/origin-file.ts";
 import { probe } from "./process/probe.ts";
 import { heapOptionBytes } from "./replica/heap.ts";
 import { memoryFor } from "./replica/process-memory.ts";
@@ -104,6 +105,7 @@ function configProgram(): Command {
       // The replica may run as another user, so this user's permissions say nothing.
       refuseUnusable(config.dataDir, () => undefined);
       await refuseOtherData(config);
+      for (const warning of await checkOriginFile(config)) process.stderr.write(`kv-server: warning: ${warning}\n`);
       if (config.tls) checkCertificate(config.tls, Date.now());
       const place = memberOf(view, config.replica) ? `of ${view.n}, f=${view.f}` : `(not a member of view ${view.id})`;
       process.stdout.write(

@@ -314,6 +314,8 @@ async function restoreCluster(
   const kind = standing === "unproven" ? "an unproven" : "a valid";
   writeErr(io, `kv: ${file} is ${kind} snapshot of cluster id ${clusterFile.clusterId} at instance ${instance}\n`);
   writeErr(io, warningsText(file, old.summary, old.known));
+  if (file.endsWith(".unconfirmed"))
+    writeErr(io, `kv: warning: no quorum confirmed that ${file} is recent, so acknowledged writes may be missing\n`);
   const given = <K extends "clients" | "faultModel">(name: K): InitOptions[K] | undefined =>
     command.getOptionValueSource(name) === "cli" ? options[name] : undefined;
   const { mode, replicas, rotation, without } = options;

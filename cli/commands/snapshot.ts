@@ -157,7 +157,10 @@ function salvageCommand(io: Io): Command {
     .description("create a snapshot from one stopped replica's data, when too few replicas remain for kv snapshot save")
     .argument("<node.yaml>", "the replica's configuration file; its data is not modified")
     .argument("<file>", "new file to write, a pipe or a device, or - for stdout")
-    .option("--base <file>", "earlier snapshot to extend with the replica's certified log; the result is then proven")
+    .option(
+      "--base <file>",
+      "earlier snapshot to extend with the replica's certified log; the result is proven, and no key is needed",
+    )
     .addHelpText(
       "after",
       helpTail({

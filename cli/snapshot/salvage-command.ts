@@ -3,7 +3,8 @@ import { existsSync, realpathSync, statSync } from "node:fs";
 import { dirname, resolve, sep } from "node:path";
 import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { type KeylessConfig, loadKeylessConfig, loadServerConfig } from "../../server/config.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
@@ -21,7 +22,8 @@ export interface SalvageArguments {
 }
 
 export async function salvageReplica(io: Io, given: SalvageArguments): Promise<void> {
-  const config = loadServerConfig(given.nodeFile, { env: io.env });
+  const config = loadKeylessConfig(given.nodeFile, { env: io.env });
+  const identity = given.base === null ? signingKey(io, given) : null;
   const destination = destinationAt(given.path, io);
   refuseHarmful(destination, config);
   const line = lineOn(io);
@@ -29,8 +31,10 @@ export async function salvageReplica(io: Io, given: SalvageArguments): Promise<v
   const { base: name } = given;
   const salvage = (path: string): Promise<Salvaged> =>
     name === null
-      ? salvageSnapshot({ config, base: null, path, onPhase })
-      : withSnapshotFile(io, name, (base) => salvageSnapshot({ config, base, baseName: name, path, onPhase }));
+      ? salvageSnapshot({ config, identity, base: null, path, onPhase })
+      : withSnapshotFile(io, name, (base) =>
+          salvageSnapshot({ config, identity, base, baseName: name, path, onPhase }),
+        );
   const salvaged = await deliver(io, destination, salvage)
     .catch((error: unknown) => {
       throw explained(error, destination, config);
@@ -41,8 +45,17 @@ export async function salvageReplica(io: Io, given: SalvageArguments): Promise<v
   else await writeOut(io, said);
 }
 
+function signingKey({ env }: Io, { nodeFile }: SalvageArguments): Identity {
+  try {
+    return loadServerConfig(nodeFile, { env }).identity;
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.code !== "KEY_FILE_UNREADABLE") throw error;
+    throw new QuorateError(error.code, `${error.message.split(";")[0]}; only --base needs no key`, error.detail, error);
+  }
+}
+
 /** Never overwrites a file, which may be the last proven backup. @throws CommandExit (usage) */
-function refuseHarmful(destination: Destination, { dataDir }: ServerConfig): void {
+function refuseHarmful(destination: Destination, { dataDir }: KeylessConfig): void {
   if (destination.type !== "file") return;
   const { path } = destination;
   if (existsSync(path) && statSync(path).size > 0) throw usageError(`${path} exists; specify a new file`);
@@ -55,7 +68,7 @@ function refuseHarmful(destination: Destination, { dataDir }: ServerConfig): voi
 }
 
 /** Rewords storage errors, whose messages assume a running replica. */
-function explained(error: unknown, destination: Destination, { dataDir }: ServerConfig): unknown {
+function explained(error: unknown, destination: Destination, { dataDir }: KeylessConfig): unknown {
   const { code, message } = error as NodeJS.ErrnoException;
   if (destination.type === "file" && (code === "ENOSPC" || code === "EDQUOT" || code === "STORAGE_FULL")) {
     const folder = dirname(resolve(destination.path));
@@ -70,7 +83,7 @@ function explained(error: unknown, destination: Destination, { dataDir }: Server
 
 function salvagedText(
   { path, base: basePath }: SalvageArguments,
-  { replica }: ServerConfig,
+  { replica }: KeylessConfig,
   salvaged: Salvaged,
 ): string {
   const { summary, base, logLast, remarks, throwing } = salvaged;
@@ -98,7 +111,7 @@ function salvagedText(
   return lines.join("\n");
 }
 
-function salvagedJson({ path }: SalvageArguments, { replica }: ServerConfig, salvaged: Salvaged): string {
+function salvagedJson({ path }: SalvageArguments, { replica }: KeylessConfig, salvaged: Salvaged): string {
   const { summary, base, logLast, remarks } = salvaged;
   const leftOut = Math.max(0, logLast - summary.instance);
   return `${JSON.stringify({ ...snapshotJson(path, summary, salvaged), replica, base, leftOut, remarks })}\n`;

@@ -11,13 +11,14 @@ import { sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { encode } from "../../protocol/base/codec.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { clusterFileText } from "../../protocol/membership/cluster.ts";
 import { encodeLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import { encodeManifest, imageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import { encodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
-import { readKeyFile, type ServerConfig } from "../../server/config.ts";
+import { type KeylessConfig, readKeyFile } from "../../server/config.ts";
 import { chunksOf, manifestOf } from "../../server/foreign/chunks.ts";
 import { NEXT_KEY_SUFFIX } from "../../server/process/replica-keys.ts";
 import { type NewestState, Survivor } from "../../server/process/survivor.ts";
@@ -28,7 +29,9 @@ import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { describeProgress } from "./verified.ts";
 
 export interface SalvageOptions {
-  readonly config: ServerConfig;
+  readonly config: KeylessConfig;
+  /** The replica's key, which signs an unproven file. Null with a base. */
+  readonly identity: Identity | null;
   /** The path of an earlier snapshot to extend with the replica's log. */
   readonly base: string | null;
   /** The name to show in messages if `base` is a temporary copy. */
@@ -129,7 +132,7 @@ async function writeBest(options: SalvageOptions, survivor: Survivor, throwing: 
     const todo = "use another replica's data, or a snapshot";
     throw usageError([`replica ${options.config.replica} has no state to salvage`, ...remarks, todo].join("; "));
   }
-  await writeFile(path, (writer) => addUnproven(writer, { config: options.config, chain: survivor.chain, state }));
+  await writeFile(path, (writer) => addUnproven(writer, { options, chain: survivor.chain, state }));
   const doubts = [...doubtsAbout(state, survivor), ...throwRemarks(state.throwing)];
   return { ...written, remarks: [...remarks, ...doubts], base: null, throwing: state.throwing };
 }
@@ -207,9 +210,10 @@ async function addContinued(
 
 async function addUnproven(
   writer: SnapshotWriter,
-  { config, chain, state }: { config: ServerConfig; chain: ViewChain; state: NewestState },
+  { options, chain, state }: { options: SalvageOptions; chain: ViewChain; state: NewestState },
 ): Promise<void> {
-  const { view, sign } = signerOf(config, chain, state);
+  const { config } = options;
+  const { view, sign } = signerOf(options, chain, state);
   // The manifest comes before the chunks, so the entries are read twice.
   const manifest = await manifestOf(crypto, state.entries());
   const header = imageHeader(crypto, state.position, manifest);
@@ -227,14 +231,18 @@ async function addUnproven(
  * The newest view, no older than the state's, that contains a key of this replica.
  * @throws QuorateError KEY_FILE_INVALID
  */
-function signerOf(config: ServerConfig, chain: ViewChain, state: NewestState): { view: View; sign: Signer } {
-  const { replica, identity, keyPath, clusterPath } = config;
+function signerOf(
+  { config, identity }: SalvageOptions,
+  chain: ViewChain,
+  state: NewestState,
+): { view: View; sign: Signer } {
+  const { replica, keyPath, clusterPath } = config;
   const nextPath = `${keyPath}${NEXT_KEY_SUFFIX}`;
   const identities = existsSync(nextPath) ? [identity, readKeyFile(nextPath, "replica")] : [identity];
   for (let viewId = chain.newest.id; viewId >= state.view; viewId--) {
     const view = chain.of(viewId) as View;
     const signKey = memberOf(view, replica)?.signKey;
-    const own = signKey && identities.find((each) => sameBytes(each.signKey, signKey));
+    const own = signKey && identities.find((each) => each && sameBytes(each.signKey, signKey));
     if (own) return { view, sign: crypto.signer(own.signSeed) };
   }
   const why = `the key in ${keyPath} does not belong to replica ${replica} in view ${state.view} or any later known view`;

@@ -17,7 +17,7 @@ import type { Repair, Storage } from "../../storage/base/contract.ts";
 import { copyStores } from "../../storage/directory/copy.ts";
 import { openStorage } from "../../storage/directory/on-disk.ts";
 import { historySegment } from "../archive/log-server.ts";
-import type { ServerConfig } from "../config.ts";
+import type { KeylessConfig } from "../config.ts";
 import { decidedInstance } from "../consensus/agreement/restart.ts";
 import type { EntryPages } from "../foreign/chunks.ts";
 import { Views } from "../membership/views.ts";
@@ -43,13 +43,13 @@ export interface NewestState {
 }
 
 export class Survivor {
-  readonly #config: ServerConfig;
+  readonly #config: KeylessConfig;
   #storage: Storage;
   readonly #folder: string;
   /** The views that the replica had stored, or the known ones if they reach further. */
   readonly chain: ViewChain;
 
-  private constructor(config: ServerConfig, copy: { folder: string; storage: Storage }, chain: ViewChain) {
+  private constructor(config: KeylessConfig, copy: { folder: string; storage: Storage }, chain: ViewChain) {
     this.#config = config;
     this.#storage = copy.storage;
     this.#folder = copy.folder;
@@ -60,7 +60,7 @@ export class Survivor {
    * `folder` must be empty, and receives the copy. The caller deletes it after `close`.
    * @throws QuorateError STORAGE_UNFOUNDED; like `copyStores` and `OpenStorage`
    */
-  static async open(config: ServerConfig, { folder, known }: { folder: string; known: ViewChain }): Promise<Survivor> {
+  static async open(config: KeylessConfig, { folder, known }: { folder: string; known: ViewChain }): Promise<Survivor> {
     const { dataDir, cluster } = config;
     if (!(await copyStores({ from: dataDir, to: folder }))) {
       throw new QuorateError("STORAGE_UNFOUNDED", `${dataDir} contains no data; check dataDir in ${config.file}`);
@@ -181,7 +181,7 @@ export class Survivor {
   }
 }
 
-function openCopy({ cluster, replica }: ServerConfig, directory: string): Promise<Storage> {
+function openCopy({ cluster, replica }: KeylessConfig, directory: string): Promise<Storage> {
   return openStorage({ directory, founding: { cluster: cluster.id, replica, genesis: cluster.genesis } });
 }
 

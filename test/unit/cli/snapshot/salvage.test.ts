@@ -13,6 +13,8 @@ import { clientIdOf, keyFileText, newIdentity, publicKeysBytes } from "../../../
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { rootOf } from "../../../../protocol/ordering/image.ts";
 import { imageHeaderSchema } from "../../../../protocol/ordering/messages.ts";
+import { loadServerConfig } from "../../../../server/config.ts";
+import { checkOriginFile } from "../../../../server/process/origin-file.ts";
 import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
 import { encodeGrantEntry } from "../../../../server/service/rights/grants.ts";
 import { GRANT_SPACE, SERVICE_SPACE } from "../../../../server/service/state.ts";
@@ -147,6 +149,14 @@ describe("kv snapshot salvage from one replica's disk, without --base", () => {
 });
 
 describe("kv snapshot salvage with an older snapshot as --base", () => {
+  test("needs no key, unlike an unproven file", async () => {
+    await truth.writeData(3, { applied: 5 });
+    rmSync(keys.of(3, "replica.key"));
+    await expectRefused(/replica.key does not exist; only --base needs no key/);
+    expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 4 });
+    expect(await verify()).toMatchObject({ code: 0 });
+  });
+
   test("appends the replica's quorum-certified log to it, producing a snapshot that verifies", async () => {
     await truth.writeData(3, { applied: 5, logFrom: 3 });
     const { out } = await salvage("--base", base);
@@ -351,4 +361,23 @@ describe("kv snapshot salvage fails and writes nothing", () => {
     onTestFinished(() => spy.mockRestore());
     await expectRefused(/the disk that holds .* is full: it needs up to three times/);
   });
+});
+
+test("kv init says that an unconfirmed snapshot may lack acknowledged writes", async () => {
+  const file = folder.in("s.qsnap.2-ab.unconfirmed");
+  writeFileSync(file, readFileSync(base));
+  const founded = await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", file]);
+  expect(founded).toMatchObject({ code: 0, err: expect.stringContaining("acknowledged writes may be missing") });
+});
+
+test.each([1, 4])("config validate notices a cut or missing snapshot in a restored cluster of %i", async (n) => {
+  await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", base, "--replicas", String(n)]);
+  const config = loadServerConfig(folder.in("new/replica-0/node.yaml"), { env: {} });
+  expect(await checkOriginFile(config)).toEqual([]);
+  const file = join(config.dataDir, "snapshot");
+  rmSync(file);
+  if (n === 1) await expect(checkOriginFile(config)).rejects.toThrow("is missing");
+  else expect(await checkOriginFile(config)).toEqual([expect.stringContaining("is missing")]);
+  writeFileSync(file, readFileSync(base).subarray(0, -1));
+  await expect(checkOriginFile(config)).rejects.toThrow("is cut");
 });
