@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** `kv snapshot save` replaces a backup only with a snapshot that a quorum has confirmed. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { Doubt } from "../../../../apps/backup/index.ts";
 import { SnapshotCluster } from "../../../../cli/snapshot/cluster.ts";
@@ -11,11 +11,15 @@ import { History, Keys } from "./histories.ts";
 const folder = folderPerTest();
 let keys: Keys;
 let path: string;
+let good: string;
 
 beforeEach(async () => {
   path = folder.in("backup.qsnap");
-  writeFileSync(path, "good");
   keys = await Keys.create(folder.in("c"));
+  await History.of(keys)
+    .put("a", "good")
+    .writeSnapshot(path, { roots: { 0: 1, 1: 1 } });
+  good = readFileSync(path, "hex");
 });
 afterEach(() => vi.restoreAllMocks());
 
@@ -42,7 +46,7 @@ test.each<[Doubt, string[]]>([
   async (doubt, flags) => {
     const { code, out, err } = await save(doubt, [path, ...flags]);
     const file = folder.in(kept()[0] ?? "");
-    expect([code, readFileSync(path, "utf8")]).toEqual([3, "good"]);
+    expect([code, readFileSync(path, "hex")]).toEqual([3, good]);
     expect(JSON.parse(out)).toMatchObject({ file, standing: "unconfirmed" });
     expect(err).toContain(file);
     expect((await kv(["snapshot", "verify", file, "--cluster", keys.clusterPath])).code).toBe(0);
@@ -64,5 +68,5 @@ test.each<[Doubt | null, string[], string]>([
 ])("a snapshot with the doubt %s and the options %j replaces the backup as %s", async (doubt, flags, standing) => {
   const { code, out } = await save(doubt, [path, ...flags]);
   expect([code, JSON.parse(out).standing, kept()]).toEqual([0, standing, []]);
-  expect(readFileSync(path, "utf8")).not.toBe("good");
+  expect(readFileSync(path, "hex")).not.toBe(good);
 });
