@@ -288,7 +288,8 @@ test.skipIf(!RUNS_HERE)(
       const lines = [
         `{ ${before}\n} >&2`,
         beside ? `while sleep 0.5; do ${beside}; done >&2 &` : "",
-        `${example} ${options}`,
+        // The case's options replace the example's, because kv refuses a repeated one.
+        `${example.replace(/ (--[\w-]+) [^-\s]\S*/g, (given, name) => (options.includes(`${name} `) ? "" : given))} ${options}`,
       ];
       const { works, report } = await shell(lines.join("\n"), { cwd, env, until: sign });
       expect.soft(works, report).toBe(true);
