@@ -118,6 +118,7 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv init --(join|rotate-key)/, { place: "alone" }],
   [/^kv init/, { place: "empty" }],
   [/--file README/, { before: "echo text >README.md; kv delete readme || true" }],
+  [/^kv put -- /, { before: "key=k value=@v" }],
   [/--prefix session/, { before: "kv put session/1 v" }],
   [/\$LEASE --once|(--lease|revoke) \$LEASE/, { before: LEASE }],
   [/^kv lease keep/, { before: LEASE, until: /./ }],
