@@ -187,7 +187,7 @@ export function initCommand(io: Io): Command {
           "--from-snapshot verifies the file and copies it into every data directory. Each kv-server verifies its copy again at its first\n" +
           "start. Keys, values and revisions are preserved; the store's revision jumps ahead; clients open new sessions. With\n" +
           "--cluster (or $KV_CLUSTER) the snapshot must belong to that cluster, whose clients with all rights keep them.\n" +
-          "Otherwise the command trusts the cluster file inside the snapshot, so compare the cluster id that it\n" +
+          "With --any-cluster the command trusts the cluster file inside the snapshot, so compare the cluster id that it\n" +
           "prints. The fault model, signed requests, f and the client limit are inherited; grants are not.\n" +
           "Parties that do not trust each other use kv party instead.\n" +
           "--join writes DIR/join.json (public), node.yaml, replica.key and data. Run it on the host of the new replica, start kv-server\n" +
