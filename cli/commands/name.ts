@@ -102,7 +102,7 @@ function setCommand(io: Io): Command {
       const invocation = invocationOf(io, command);
       const wanted = pairs.map(pairIn);
       const known = await reading(invocation, options, knownTo);
-      const names = wanted.map(({ who, name }): KeyName => ({ key: keyOf(io, who, known), name }));
+      const names = wanted.map(({ who, name }): KeyName => ({ key: keyOf(who, known), name }));
       if (new Set(names.map(({ key }) => key)).size < names.length) throw usageError("the same key is given twice");
       await submitChange(invocation, options, { kind: "reviewed", change: () => ({ type: "name", names }) });
     });
@@ -118,7 +118,7 @@ function pairIn(text: string): { who: string; name: string } {
 }
 
 /** @throws CommandExit (usage) */
-function keyOf(io: Io, who: string, known: readonly Known[]): string {
+function keyOf(who: string, known: readonly Known[]): string {
   if (WHOLE_KEY.test(who.toLowerCase())) return who.toLowerCase();
   if (/^\d{1,5}$/.test(who)) {
     const member = known.find(({ replica }) => replica === Number(who));
@@ -126,7 +126,7 @@ function keyOf(io: Io, who: string, known: readonly Known[]): string {
     throw usageError(`replica ${who} is not a member; see kv name list`);
   }
   const named = known.some(({ name }) => name === who);
-  if (who === "-" || !mayName(who) || (!named && existsSync(who))) return namedKeyIn(io, who);
+  if (who === "-" || !mayName(who) || (!named && existsSync(who))) return namedKeyIn(who);
   const names = new Map(known.flatMap(({ key, name }) => (name === null ? [] : [[key, name] as const])));
   return keyMeant(who, { keys: known.map(({ key }) => key), names, what: "key" });
 }

@@ -283,7 +283,7 @@ function setAdministratorsCommand(io: Io): Command {
       ),
     )
     .action((words: readonly string[], { name, threshold }: AdministratorsOptions, command: Command) => {
-      const keys = words.map((word) => signKeyIn(io, word));
+      const keys = words.map((word) => signKeyIn(word));
       if (new Set(keys.map(latin1)).size < keys.length) throw usageError("the same key is given twice");
       if (keys.length > ADMINISTRATORS_MAX)
         throw usageError(`there can be at most ${ADMINISTRATORS_MAX} administrators`);

@@ -12,22 +12,21 @@ import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { usageError } from "../terminal/exit.ts";
-import type { Io } from "../terminal/io.ts";
 import { readInput } from "./piped-files.ts";
 
 const FORMS = `specify a file that kv admin-key wrote, a file with its output, or ${PUBLIC_KEY_FORMS}`;
 
 /** The key that a name refers to: a client id or an administrator's key. @throws like `signKeyIn` */
-export function namedKeyIn(io: Io, path: string): string {
-  const json = readKeyJson(io, path);
+export function namedKeyIn(path: string): string {
+  const json = readKeyJson(path);
   const { keys } = (JSON.parse(json) ?? {}) as { keys?: unknown };
   if (typeof keys !== "string" || !/^[0-9a-f]{128}$/.test(keys)) return hex(safeKey(path, signKeyOf(json)));
   return hex(clientIdOf(nodeCrypto, publicKeysFrom(fromHex(keys))));
 }
 
 /** @throws CommandExit (usage), QuorateError CONFIG_MISSING */
-export function signKeyIn(io: Io, name: string): Uint8Array {
-  return safeKey(name, /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readKeyJson(io, name)));
+export function signKeyIn(name: string): Uint8Array {
+  return safeKey(name, /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readKeyJson(name)));
 }
 
 function safeKey(name: string, text: string | null): Uint8Array {
@@ -48,7 +47,7 @@ function signKeyOf(text: string): string | null {
 }
 
 /** Converts a public key file to what `kv admin-key` prints. */
-function readKeyJson(_io: Io, path: string): string {
+function readKeyJson(path: string): string {
   const bytes = readBytes(path);
   const key = publicKeyIn(bytes, path);
   if (key) return JSON.stringify({ signKey: hex(key) });

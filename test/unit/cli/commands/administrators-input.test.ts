@@ -49,7 +49,7 @@ test("--admin-key still advises chmod for a secret key that others can read, and
 
 test("a file with two PEM keys is refused", async () => {
   const [path, io] = [started().write("two.pem", newPem() + newPem()), testIo()];
-  expect(() => signKeyIn(io, path)).toThrow("has 2 keys");
+  expect(() => signKeyIn(path)).toThrow("has 2 keys");
   await expect(readAdministratorKey({ io, globals: { output: "simple" } }, path)).rejects.toThrow("has 2 keys");
 });
 
