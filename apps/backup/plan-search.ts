@@ -242,6 +242,6 @@ function isRefusal({ status }: Problem): boolean {
 
 function denied(): QuorateError {
   const why = "a snapshot needs read access to every key, and this client does not have it";
-  const todo = "ask an administrator to run: kv client grant --keys HEX --read ''";
+  const todo = "ask an administrator to run: kv client grant --keys HEX --read-all";
   return new QuorateError("NOT_PERMITTED", `${why}; ${todo} (a wrong clock on this machine also causes this error)`);
 }

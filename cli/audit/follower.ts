@@ -365,6 +365,6 @@ export function otherHistory(why: string): CommandExit {
 
 function notPermitted(): QuorateError {
   const why = "an audit needs read access to every key, and this client does not have it";
-  const todo = "ask an administrator to run: kv client grant --keys HEX --read ''";
+  const todo = "ask an administrator to run: kv client grant --keys HEX --read-all";
   return new QuorateError("NOT_PERMITTED", `${why}; ${todo} (a wrong clock on this machine also causes this error)`);
 }

@@ -13,7 +13,8 @@ import type { LeaseId } from "../../client/base/lease.ts";
 import { describeStatement } from "../../client/governance/review/describe.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
-import { type Globals, namedCluster } from "../input/globals.ts";
+import type { Globals } from "../input/globals.ts";
+import { trustedCluster } from "../input/trust.ts";
 import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -32,6 +33,7 @@ export interface LogRequest {
   readonly fromRevision: number;
   readonly toRevision: number;
   readonly keysOnly: boolean;
+  readonly anyCluster: true | undefined;
   readonly format: "simple" | "json";
 }
 
@@ -44,7 +46,7 @@ interface Who {
 }
 
 export async function printLog(io: Io, globals: Globals, request: LogRequest): Promise<ExitCode> {
-  const archive = await openArchive(namedCluster(globals), request.directory);
+  const archive = await openArchive(trustedCluster(globals, request.directory, request), request.directory);
   const { sinceMs, untilMs, fromRevision, toRevision } = request;
   const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
   let whole = true;

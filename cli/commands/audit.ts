@@ -13,8 +13,8 @@ import type { Io } from "../terminal/io.ts";
 const EVERY_MS = 1_000;
 const FOLDER = "directory written by kv audit follow";
 const TRUST =
-  "The command works offline, but needs free space for the state in the archive directory or, failing that, in $TMPDIR. With\n" +
-  "--cluster (or $KV_CLUSTER), the archive must belong to that cluster and match the views in CLUSTER.views.";
+  "The command works offline, but needs free space for the state in the archive directory or, failing that, in $TMPDIR. The\n" +
+  "archive must belong to the cluster of --cluster (or $KV_CLUSTER), and match the views in CLUSTER.views.";
 
 export function auditCommand(io: Io, end: (code: number) => void): Command {
   return new Command("audit")
@@ -79,7 +79,7 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
           "The exit code is 4 if there is a gap, corruption, a missing file, a contradiction, or a false or invalid receipt. It is 1 if\n" +
           "the only problem is a receipt that the archive does not cover. Without --former-view, it is also 4 if the first snapshot\n" +
           "relies on replaced keys.\n" +
-          `${TRUST}`,
+          TRUST,
         json:
           '{"valid":true,"directory","cluster","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
           '"revision":"40","timeMs"}}],"changes":40,"statements":2,"findings":[{"type":"gap","text","from":41,"to":90}],"remarks":[],' +
@@ -111,6 +111,7 @@ interface LogOptions extends ArgumentForm {
   readonly fromRevision?: bigint;
   readonly toRevision?: bigint;
   readonly keysOnly?: true;
+  readonly anyCluster?: true;
 }
 
 function logCommand(io: Io, end: (code: number) => void): Command {
@@ -125,6 +126,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
     .option("--from-revision <revision>", "start revision", parseRevision)
     .option("--to-revision <revision>", "end revision", parseRevision)
     .option("--keys-only", "omit the values")
+    .addOption(anyClusterOption("archive"))
     .addOption(base64Option())
     .addHelpText(
       "after",
@@ -134,7 +136,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
           "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +
           "party added or revoked. Gaps and corruption are reported on stderr, and the exit code is then 4. It is 1 if a time or\n" +
           "a revision asks for changes from before the archive's beginning, or after its end.\n" +
-          `${TRUST} Otherwise the\ncommand trusts the cluster file in the archive.`,
+          TRUST,
         json:
           'one line each: a change as kv watch prints it, with "timeMs", "writer" (null if a lease ended) and "writerName" if it has one; ' +
           'or {"type":"statement","statement":"grant","title","fields":[{"label","value"}],"refusal":null,"signers":[{"key","name"}],"sender":{"key","name"},' +
@@ -156,6 +158,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
         fromRevision: Number(options.fromRevision ?? 0),
         toRevision: Number(options.toRevision ?? Number.POSITIVE_INFINITY),
         keysOnly: options.keysOnly === true,
+        anyCluster: options.anyCluster,
         format: requireFormat(globals, ["simple", "json"]),
       };
       const { printLog } = await import("../audit/log-command.ts");

@@ -5,7 +5,7 @@ import type { ClientRights } from "../../client/base/client-rights.ts";
 import { refuseStars } from "../../client/base/stars.ts";
 import { quotedBytes } from "../../client/base/text.ts";
 import { systemCause } from "../../platform/system-cause.ts";
-import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, EMPTY, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
@@ -47,6 +47,8 @@ interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
   readonly readHex?: readonly Uint8Array[];
   readonly write?: readonly string[];
   readonly writeHex?: readonly Uint8Array[];
+  readonly readAll?: true;
+  readonly writeAll?: true;
   readonly expires?: number;
 }
 
@@ -71,8 +73,10 @@ function hexPrefixes(flags: string, text: string): Option {
 
 function withRights(command: Command): Command {
   return command
-    .addOption(bytesOption("--read <prefix...>", "allow reading keys with this prefix; '' means all keys"))
-    .addOption(bytesOption("--write <prefix...>", "allow writing keys with this prefix; '' means all keys"))
+    .addOption(bytesOption("--read <prefix...>", "allow reading keys with this prefix"))
+    .addOption(bytesOption("--write <prefix...>", "allow writing keys with this prefix"))
+    .option("--read-all", "allow reading all keys")
+    .option("--write-all", "allow writing all keys")
     .addOption(base64Option())
     .addOption(hexPrefixes("--read-hex <prefix...>", "like --read, but in hexadecimal"))
     .addOption(hexPrefixes("--write-hex <prefix...>", "like --write, but in hexadecimal"))
@@ -90,10 +94,14 @@ function prefixesOf(
   { mayBeEmpty = false } = {},
 ): { read: Uint8Array[]; write: Uint8Array[] } {
   if (!options.base64) refuseStars([options.read, options.write], "use --read-hex, --write-hex or --base64");
-  const prefixes = (texts: readonly string[] = [], name: string): Uint8Array[] =>
-    texts.map((text) => argumentIn(text, options, name));
-  const read = [...prefixes(options.read, "--read"), ...(options.readHex ?? [])];
-  const write = [...prefixes(options.write, "--write"), ...(options.writeHex ?? [])];
+  const prefixes = (right: "read" | "write"): Uint8Array[] => {
+    const texts = (options[right] ?? []).map((text) => argumentIn(text, options, `--${right}`));
+    const named = [...texts, ...(options[`${right}Hex`] ?? [])];
+    if (named.some((prefix) => prefix.length === 0))
+      throw usageError(`a prefix of --${right} is empty; is a variable not set? For all keys, write --${right}-all`);
+    return options[`${right}All`] ? [EMPTY, ...named] : named;
+  };
+  const [read, write] = [prefixes("read"), prefixes("write")];
   if (read.length + write.length === 0 && !mayBeEmpty)
     throw usageError("specify at least one prefix with --read or --write");
   return { read, write };
@@ -113,7 +121,7 @@ function addCommand(io: Io): Command {
           "Only a party's main client, which has the same name as the party, can add clients. They share its quota and its turn in the\n" +
           "request queues. Adding the same key again replaces its name and rights.",
         json: '{"id","name","file"}',
-        examples: ["kv client add shop.key --name alice/shop --read '' --write alice/shop/"],
+        examples: ["kv client add shop.key --name alice/shop --read-all --write alice/shop/"],
       }),
     )
     .action(async (file: string, options: GrantCommandOptions & { readonly name: string }, command: Command) => {
@@ -154,7 +162,7 @@ function grantCommand(io: Io): Command {
           "kv client grant --key-file alice.pub --read shared/ --write alice/ --read alice/",
           "kv client grant alice --add --write shared/ --propose",
           "kv client grant ops/contractor --add --expires 30d",
-          "kv client grant --keys HEX --read '' --expires 30d",
+          "kv client grant --keys HEX --read-all --expires 30d",
           "kv client grant --key-file alice.pub --name alice/app --write shared/ --propose",
         ],
       }),

@@ -38,8 +38,6 @@ export interface InitOptions {
   readonly basePort: number;
   readonly samePorts?: true;
   readonly clients: "open" | "listed";
-  /** Client ids to authorize in addition to the new client.key. */
-  readonly keptClients?: readonly string[];
   readonly maxClients?: number;
   readonly signedRequests?: true;
   readonly faultModel?: FaultModel;
@@ -348,7 +346,6 @@ export async function createCluster(
     basePort: options.basePort,
     samePorts: options.samePorts === true,
     clients: options.clients,
-    keptClients: options.keptClients ?? [],
     maxClients: options.maxClients,
     signedRequests: options.signedRequests === true || options.faultModel === "malicious",
     ...(options.faultModel === undefined ? {} : { faultModel: options.faultModel }),

@@ -21,7 +21,7 @@ const OPEN_DELETION =
   "the last line is a delete without a line end, and would delete other keys if the input was cut short; end it with a line end";
 
 const CUT_OFF =
-  "a range or count is cut off at the limits of a transaction; for all keys, use kv range or kv count with";
+  "the transaction was executed, but a range or count is cut off at its limits; for all keys, use kv range or kv count with";
 
 export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("txn"))
@@ -49,8 +49,8 @@ JSON\\n". Lines that begin with # are ignored. Input that begins with { is read 
  "do":[{"type":"put","key":"b","value":"1"}],"else":[{"type":"txn","if":[],"do":[]}]}
 Fields that end in Base64, such as keyBase64, are for bytes that are not UTF-8.
 A delete must end with a line end. Text has no other end mark, so programs should send JSON.
-A range gives at most 10,000 keys and about 256 KiB, and a count stops at 100,000. The output and a warning then say so, and the
-exit code stays that of the transaction. kv range and kv count have no such limit.
+A range gives at most 10,000 keys and about 256 KiB, and a count stops at 100,000. The output then says so, and the exit code
+is 1, although the transaction was executed. kv range and kv count have no such limit.
 
 With --propose, a transaction can contain only conditions, puts and deletes, and is limited to 64 KiB.
 A receipt shows the changes. If there are none, it shows the keys that the transaction names.
@@ -82,7 +82,10 @@ ${RECEIPT_NOTE}`,
           write: (kv) => commit(kv, txn),
           async report(committed) {
             await writeOut(io, committedText(format, txn, committed));
-            if (isCutOff(txn, committed)) writeErr(io, `kv: warning: ${CUT_OFF} --revision ${committed.revision}\n`);
+            if (isCutOff(txn, committed)) {
+              writeErr(io, `kv: ${CUT_OFF} --revision ${committed.revision}\n`);
+              end(EXIT.NOT_FOUND);
+            }
             if (committed.succeeded) return;
             writeErr(io, "kv: a condition of the transaction did not hold\n");
             end(EXIT.REFUSED);

@@ -36,8 +36,6 @@ export interface NewCluster {
   readonly samePorts?: boolean;
   /** "open" accepts every client, for development; "listed" only the new client.key. */
   readonly clients: "open" | "listed";
-  /** Client ids to authorize in addition to the new client.key. */
-  readonly keptClients?: readonly string[];
   readonly maxClients?: number | undefined;
   readonly signedRequests: boolean;
   /** "plain" by default; "malicious" requires signed requests. */
@@ -141,7 +139,7 @@ function clusterFileOf(
   options: NewCluster,
   keys: { replicas: readonly Identity[]; administrator: Identity; client: Identity },
 ): ClusterFile {
-  const { replicas, hosts, mode = "bft", keptClients = [] } = options;
+  const { replicas, hosts, mode = "bft" } = options;
   const id = latin1(nodeCrypto.random(32)) as Digest;
   return {
     format: 1,
@@ -158,7 +156,7 @@ function clusterFileOf(
       boxKey: hex(identity.boxKey),
     })),
     administrators: [hex(keys.administrator.signKey)],
-    clients: options.clients === "open" ? "open" : [hex(clientIdOf(nodeCrypto, keys.client)), ...keptClients],
+    clients: options.clients === "open" ? "open" : [hex(clientIdOf(nodeCrypto, keys.client))],
     signedRequests: options.signedRequests,
     ...(options.faultModel === "malicious"
       ? { faultModel: "malicious", rotation: options.rotation ?? ROTATION_DEFAULT }

@@ -1,10 +1,8 @@
 /**
  * Keeps `kv init --from-snapshot` from making a cluster less safe than the snapshot's. A protection is inherited, or
- * the user must give it up by name. Rights are inherited only from a cluster that the user named.
+ * the user must give it up by name. No client inherits rights, because its key may have been revoked after the backup.
  */
 
-import { hex } from "../../protocol/base/bytes.ts";
-import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import { rotationOf } from "../../protocol/membership/cluster.ts";
 import { type FaultModel, type Mode, replicasFor } from "../../protocol/ordering/view.ts";
 import { exceedsDefaultRetention, type Protection } from "../input/protections.ts";
@@ -25,8 +23,6 @@ export interface Chosen {
 export interface Restored {
   readonly options: {
     replicas?: number;
-    /** Client ids to authorize in addition to the new client.key. */
-    keptClients?: readonly string[];
     maxClients?: number;
     faultModel?: "malicious";
     rotation?: number;
@@ -39,20 +35,14 @@ export interface Restored {
 /** @throws CommandExit (usage) */
 export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored {
   refuseLosses(snapshot, chosen.without ?? []);
-  const { summary, contents, known } = snapshot;
+  const { summary, contents } = snapshot;
   const old = summary.clusterFile;
   const options: Restored["options"] = {};
   const lines: string[] = [];
   if (chosen.replicas === undefined && summary.view.f > 1)
     options.replicas = replicasFor({ f: summary.view.f, mode: chosen.mode });
-  if (chosen.clients === undefined) {
-    const founders = contents.clients.filter(({ type }) => type === "founding").map(({ id }) => hex(id));
-    options.keptClients = known ? founders : [];
-    lines.push("only listed clients have rights, such as the new client.key; --clients changes this");
-    for (const id of options.keptClients) lines.push(`client ${id} keeps all rights`);
-  }
-  const listed = (options.keptClients?.length ?? 0) + 1;
-  options.maxClients = Math.min(Math.max(contents.settings.maxClients, listed), CLIENTS_MAX);
+  if (chosen.clients !== "open") lines.push("only the new client.key has rights");
+  options.maxClients = contents.settings.maxClients;
   const isMalicious = old.faultModel === "malicious";
   if (isMalicious && chosen.faultModel !== "plain") {
     if (chosen.mode === "cft" && chosen.faultModel === undefined) {
@@ -64,8 +54,8 @@ export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored 
     lines.push("the fault model is malicious, as in the old cluster; --fault-model changes this");
   }
   if (old.signedRequests && !isMalicious) options.signedRequests = true;
-  const grants = contents.clients.filter(({ type }) => type === "granted").length;
-  if (grants > 0) lines.push(`the grants of ${counted(grants, "client")} are not restored; use kv client grant again`);
+  const had = contents.clients.filter(({ type }) => type === "granted" || type === "founding").length;
+  if (had > 0) lines.push(`the rights of ${counted(had, "client")} are not restored; use kv client grant again`);
   if (contents.settings.clientsMustEncrypt)
     lines.push("clients need not encrypt until you run: kv client encryption required");
   const { history } = contents.settings;

@@ -85,8 +85,9 @@ export const bytes: Codec<Uint8Array> = {
 /**
  * JSON. A write fails if JSON cannot hold its value, as with a `Map`, `NaN` or a promise. With a schema, values are
  * checked when they are written and when they are read. A write then also fails if the schema cannot read it back,
- * would drop a field, or would transform it a second time, unless `checkRoundTrip` is false. Without a schema, nothing
- * checks that values have type `T`.
+ * would drop a field, or would transform it a second time, unless `checkRoundTrip` is false. So do `update` and
+ * `transact` if the stored value has a field that the schema drops. Without a schema, nothing checks that values have
+ * type `T`.
  *
  * @example
  * ```ts
@@ -151,7 +152,28 @@ export function json<T>(
     },
   };
   builtIn.add(codec);
+  if (schema && options?.checkRoundTrip !== false) {
+    const decode = (raw: Uint8Array): T => {
+      const kept = codec.decode(raw);
+      const dropped = findDropped(JSON.parse(textOf(raw) ?? ""), kept);
+      if (!dropped) return kept;
+      const todo = "let the schema keep unknown fields, or set checkRoundTrip to false";
+      throw new QuorateError("DECODE_FAILED", `rewriting the key would drop ${placeOf(dropped)}; ${todo}`);
+    };
+    const strict = { ...codec, decode };
+    builtIn.add(strict);
+    rewriting.set(codec, strict);
+  }
   return codec;
+}
+
+const rewriting = new WeakMap<object, Codec<unknown>>();
+
+/**
+ * The codec for a read-modify-write. It refuses a value with fields that its schema hides, such as a newer program's.
+ */
+export function forRewriting<T>(codec: Codec<T>): Codec<T> {
+  return (rewriting.get(codec) as Codec<T> | undefined) ?? codec;
 }
 
 function jsonOf(value: unknown): string {

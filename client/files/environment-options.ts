@@ -20,8 +20,8 @@ export interface EnvironmentOptions {
 
 /**
  * Reads the cluster and the client's key from the variables that `kv` reads. KV_CLUSTER_DATA and KV_IDENTITY_DATA hold
- * the content of `cluster.json` and of a key file, as it is or in base64. An empty variable counts as unset. For
- * variables with other names, pass an object such as `{ ...process.env, KV_IDENTITY_DATA: process.env.SHOP_KEY }`.
+ * the content of `cluster.json` and of a key file, as it is or in base64. An empty variable never selects a default.
+ * For variables with other names, pass an object such as `{ ...process.env, KV_IDENTITY_DATA: process.env.SHOP_KEY }`.
  * @throws QuorateError CONFIG_INVALID, KEY_FILE_INVALID
  * @example
  * ```ts
@@ -31,6 +31,12 @@ export interface EnvironmentOptions {
 export function optionsFromEnvironment(
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): EnvironmentOptions {
+  for (const name of ["KV_CLUSTER", "KV_IDENTITY"]) {
+    const pair = [name, `${name}_DATA`];
+    const empty = pair.find((each) => readVariable(env, each) === "");
+    if (empty && !pair.some((each) => readVariable(env, each)))
+      throw new QuorateError("CONFIG_INVALID", `${empty} is empty; set it, or unset it to use the default`);
+  }
   const cluster = readContentVariable(env, "KV_CLUSTER");
   const key = readContentVariable(env, "KV_IDENTITY");
   const identity = key

@@ -7,7 +7,7 @@ import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
 import { conditionOf, numberOf } from "../base/arguments.ts";
 import { cancellable } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
-import type { Codec } from "../base/codecs.ts";
+import { type Codec, forRewriting } from "../base/codecs.ts";
 import type { RequestId } from "../base/errors.ts";
 import type {
   CallOptions,
@@ -195,6 +195,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    */
   async delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
     checkCall("delete", options, arguments[2]);
+    if (options && "ifRevision" in options && options.ifRevision === undefined)
+      throw invalidCall("delete", "got an undefined ifRevision; to delete without a condition, leave it out");
     const { commands, scope } = this.#parts;
     const command = () => ({ type: "delete", key: scope.key(key), ifRevision: conditionOf(options) }) as const;
     return commands.write(options, command, deletedOf);
@@ -247,7 +249,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
     options: UpdateOptions = {},
   ): Promise<Updated<T>> {
     checkCall("update", options, arguments[3]);
-    return update({ kv: this, commands: this.#parts.commands }, ownCopy(key), change, options);
+    const { commands, scope } = this.#parts;
+    return update({ kv: this.withCodec(forRewriting(scope.codec)), commands }, ownCopy(key), change, options);
   }
 
   /**

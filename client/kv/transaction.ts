@@ -120,6 +120,12 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     return commands.read({ ...options, consistency: "linearizable" }, () => draft(noLease), decode);
   }
 
+  /** @internal Without this, `await` on a transaction would succeed, and send nothing. */
+  // biome-ignore lint/suspicious/noThenProperty: it exists to make `await` fail.
+  then(): never {
+    throw invalidCall("txn", "was awaited without commit(); an async function must return it inside an object");
+  }
+
   get #content() {
     const { conditions, success, failure } = this;
     return { conditions, success, failure };

@@ -4,6 +4,7 @@ import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { textOfKey } from "../base/arguments.ts";
+import { forRewriting } from "../base/codecs.ts";
 import type { Key } from "../base/kv-types.ts";
 import { checkSurplus } from "../base/options.ts";
 import type { Clock } from "../base/ports.ts";
@@ -58,6 +59,7 @@ export async function runAttempt<R>(
   let isOpen = true;
   let pending = 0;
   const results: { readonly key: Key; readonly value: WatchedRead<unknown> }[] = [];
+  const storedValues = new Map<string, Uint8Array | null>();
   const requireScope = <T>(namespace: Namespace<T>): Scope<T> => {
     if (!isOpen) throw invalid("the transaction has ended; use tx only until the function of transact() returns");
     const scope = findScope(namespace);
@@ -71,6 +73,7 @@ export async function runAttempt<R>(
     pending++;
     try {
       const stored = await (written ? written.value : reads.read(whole));
+      if (!written) storedValues.set(latin1(whole), stored);
       // A copy, because a codec may decode in place.
       return stored && scope.decode(textOfKey(scope.seen(whole)), new Uint8Array(stored));
     } finally {
@@ -93,7 +96,11 @@ export async function runAttempt<R>(
     },
     put(namespace, key, value, options = {}) {
       checkCall("tx.put", options);
-      writes.put(requireScope(namespace), key, value, options);
+      const scope = requireScope(namespace);
+      const strict = forRewriting(scope.codec);
+      const stored = strict !== scope.codec && storedValues.get(latin1(scope.key(key)));
+      if (stored) scope.withCodec(strict).decode(textOfKey(scope.seen(scope.key(key))), stored);
+      writes.put(scope, key, value, options);
     },
     delete(namespace, key, surplus?: unknown) {
       checkSurplus("tx.delete", surplus, "pass conditions to transact()");

@@ -56,7 +56,7 @@ test("kv reads, writes and sets correct expiry times although the client's clock
       run(compiled("cli/main"), ["--cluster", cluster.clusterPath, ...args], { env: clocks.environment(aheadS) });
     expect(await kv("put", "a", String(aheadS)), `${aheadS} s ahead`).toMatchObject({ code: 0 });
     expect((await kv("get", "a")).stdout).toContain(String(aheadS));
-    const rights = ["--read", "", "--write", "", "--expires", "1h"];
+    const rights = ["--read-all", "--write-all", "--expires", "1h"];
     const granted = await kv("client", "grant", "--keys", hexKeys, ...rights, "-o", "json");
     expect(granted).toMatchObject({ code: 0, stderr: "" });
     const { expires } = JSON.parse(granted.stdout) as { expires: string };

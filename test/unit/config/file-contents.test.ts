@@ -68,6 +68,14 @@ describe("content in a variable", () => {
     expect(() => optionsFromEnvironment(env)).toThrow(both);
   });
 
+  test.each(["KV_CLUSTER", "KV_CLUSTER_DATA", "KV_IDENTITY", "KV_IDENTITY_DATA"])(
+    "an empty %s selects no default",
+    (name) => {
+      expect(() => optionsFromEnvironment({ [name]: "" })).toThrow(`${name} is empty`);
+      expect(optionsFromEnvironment({ KV_CLUSTER: "c.json", KV_CLUSTER_DATA: "" })).toEqual({ cluster: "c.json" });
+    },
+  );
+
   test("an error names the variable", async () => {
     expect(() => optionsFromEnvironment({ KV_CLUSTER_DATA: text })).toThrow(/^KV_CLUSTER_DATA contains a secret key/);
     expect(() => optionsFromEnvironment({ KV_IDENTITY_DATA: keyFileText("replica", keys) })).toThrow(

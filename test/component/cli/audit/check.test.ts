@@ -186,7 +186,7 @@ describe("kv audit check", () => {
       code: 2,
       err: expect.stringContaining("ENOENT"),
     });
-    expect(await kv(["audit", "log", audited.keys.directory])).toMatchObject({
+    expect(await kv(["audit", "log", audited.keys.directory, "--any-cluster"])).toMatchObject({
       code: 2,
       err: expect.stringContaining("contains no log files"),
     });
@@ -359,7 +359,16 @@ describe("kv audit check with receipts", () => {
     history = history.administer("apply", jointWrite(rule("n/", "append")));
     while (history.last < 40) history = history.decide([]);
     await audited.once(history);
-    const { out } = await kv(["audit", "log", audited.directory, "--from-revision", "7", "-o", "json"]);
+    const { out } = await kv([
+      "audit",
+      "log",
+      audited.directory,
+      "--any-cluster",
+      "--from-revision",
+      "7",
+      "-o",
+      "json",
+    ]);
     const { timeMs } = JSON.parse(out) as { timeMs: number };
     const rewritten = { ...one, key: "n/x", createRevision: 5, modRevision: 7, version: 2, timeMs };
     expect(await verdicts({ ...keys(7, timeMs, rewritten), ranges: [{ from: "n/", to: "n0" }] })).toEqual([0, "true"]);

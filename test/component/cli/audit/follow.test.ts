@@ -180,7 +180,7 @@ describe("kv audit follow", () => {
       ...{ code: 4, whole: false, changes: 3, findings: [{ type: "gap", from: 3, to: last }] },
       executed: [{ last: { instance: 2 } }, { after: { instance: last }, last: { instance: last + 1 } }],
     });
-    const log = await kv(["audit", "log", audited.directory]);
+    const log = await kv(["audit", "log", audited.directory, "--any-cluster"]);
     expect(log).toMatchObject({ code: 4, err: `kv: gap: the archive is missing instances 3 to ${last}\n` });
     expect(log.out.trim().split("\n")).toHaveLength(3);
   });
@@ -192,11 +192,13 @@ describe("kv audit follow", () => {
     await audited.once(puts(audited.history, 1));
     expect(audited.files).toEqual(["00000001.qlog", "00000001.qsnap"]);
     expect(await audited.check()).toMatchObject({ code: 0, changes: 1, executed: [{ after: { instance: 6 } }] });
-    expect((await kv(["audit", "log", audited.directory])).err).toContain("the archive begins after revision 4");
+    expect((await kv(["audit", "log", audited.directory, "--any-cluster"])).err).toContain(
+      "the archive begins after revision 4",
+    );
     const logFrom = async (revision: string) =>
-      (await kv(["audit", "log", audited.directory, "--from-revision", revision])).code;
+      (await kv(["audit", "log", audited.directory, "--any-cluster", "--from-revision", revision])).code;
     expect([await logFrom("4"), await logFrom("5")]).toEqual([1, 0]);
-    expect((await kv(["audit", "log", audited.directory, "--to-revision", "2"])).code).toBe(1);
+    expect((await kv(["audit", "log", audited.directory, "--any-cluster", "--to-revision", "2"])).code).toBe(1);
   });
 
   it("fails with NOT_PERMITTED when the replicas refuse its key", async () => {

@@ -724,7 +724,7 @@ describe("kv snapshot save", () => {
     const { code, out, err } = await run("1m");
     expect({ code, out }).toEqual({ code: 4, out: "" });
     expect(err).toMatch(
-      /^kv: a snapshot needs read access to every key[^\n]*grant --keys HEX --read ''[^\n]*NOT_PERMITTED\]\n$/,
+      /^kv: a snapshot needs read access to every key[^\n]*grant --keys HEX --read-all[^\n]*NOT_PERMITTED\]\n$/,
     );
   });
 

@@ -55,9 +55,9 @@ const MIRROR = `REVISION=$(kv put pub/alice v -o raw); kv mirror --prefix pub/ -
   until grep -q ^mirror mirror.out; do sleep 0.2; done; rm mirror.out`;
 const MAIN_CLIENT = `${ALICE}; kv admin-key bob-admin.key -o json >bob.pub
   kv view set-administrators admin.key bob.pub --threshold 1 --yes; kv name set admin.key=alice bob.pub=bob --force
-  kv client grant --key-file alice.pub --read '' --write '' --name alice`;
+  kv client grant --key-file alice.pub --read-all --write-all --name alice`;
 const AS_ALICE = "--identity alice.key";
-const SHOP = `${MAIN_CLIENT}; kv client add shop.key --name alice/shop --read '' ${AS_ALICE}`;
+const SHOP = `${MAIN_CLIENT}; kv client add shop.key --name alice/shop --read-all ${AS_ALICE}`;
 const OWNED = `${MAIN_CLIENT}; kv rule set names/ owned; kv put names/elm v ${AS_ALICE}`;
 const CHANGE = { options: "--yes", place: "alone" } as const;
 
@@ -132,7 +132,7 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv mirror/, { options: "--listen 127.0.0.1:$PORT", until: /^mirror/m }],
   [/--mirror /, { before: MIRROR, options: "--min-revision $REVISION" }],
   [/\$REVISION/, { before: "REVISION=$(kv put greeting v -o raw)" }],
-  [/--identity alice/, { before: `${ALICE}; kv client grant --key-file alice.pub --read ''; kv put greeting v` }],
+  [/--identity alice/, { before: `${ALICE}; kv client grant --key-file alice.pub --read-all; kv put greeting v` }],
   [/^kv (get|history|delete) (greeting|readme)/, { before: "kv put greeting v; kv put readme v" }],
   [
     /\.\/[\w-]+\.sh/,

@@ -26,7 +26,7 @@ async function archived(make: (empty: History) => History) {
   const audited = await Audited.create();
   await audited.once(make(audited.history));
   const log = async (...options: string[]): Promise<string[][]> => {
-    const { code, out, err } = await kv(["audit", "log", audited.directory, ...options]);
+    const { code, out, err } = await kv(["audit", "log", audited.directory, "--any-cluster", ...options]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
     return out
       .split("\n")
@@ -45,6 +45,12 @@ describe("kv audit log", () => {
     while (history.last < 60) history = history.decide([]);
     return history;
   };
+
+  it("does not let an archive vouch for itself", async () => {
+    const { audited } = await archived(story);
+    const refused = { code: 2, out: "", err: expect.stringContaining("cannot vouch for itself") };
+    expect(await kv(["audit", "log", audited.directory])).toMatchObject(refused);
+  });
 
   it("lists the changes of a jointly approved write after its approval, and clients that a party adds or revokes", async () => {
     const { log, id } = await archived((empty) => {
@@ -124,7 +130,7 @@ describe("kv audit log", () => {
   it("exits with 1 if a bound lies beyond the archive's end", async () => {
     const { audited, log } = await archived(story);
     for (const bound of ["--to-revision 6", "--from-revision 7", "--until 2031-01-01", "--since 2031-01-01"]) {
-      const { code, err } = await kv(["audit", "log", audited.directory, ...bound.split(" ")]);
+      const { code, err } = await kv(["audit", "log", audited.directory, "--any-cluster", ...bound.split(" ")]);
       expect([bound, code, err]).toEqual([bound, 1, expect.stringContaining("the archive ends at revision 5")]);
     }
     await log("--to-revision", "5", "--until", "2031-01-01");

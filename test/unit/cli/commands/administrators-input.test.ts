@@ -62,6 +62,14 @@ test.each([
   expect(await kv(line.replace("~", folder.in("new")))).toMatchObject({ code: 2, err: expect.stringContaining(STAR) });
 });
 
+test.each(["read", "write"])("only --%s-all grants all keys, and an empty variable does not", async (right) => {
+  const { kv, folder } = started();
+  const grant = `client grant --keys ${hex(keys)} --sign-only ${folder.in("new")}`;
+  for (const empty of [`--${right}=`, `--${right}-hex=`])
+    expect(await kv(`${grant} ${empty}`)).toMatchObject({ code: 2, err: expect.stringContaining(`--${right}-all`) });
+  expect(await kv(`${grant} --${right}-all`)).toMatchObject({ code: 0 });
+});
+
 test("kv takes a star in hexadecimal literally", async () => {
   const { kv, folder } = started();
   const rights = `--keys ${hex(keys)} --read-hex ${hex(utf8("app/*"))}`;

@@ -4,7 +4,7 @@ import { Administration } from "../../../../client/admin/administration.ts";
 import { Governance } from "../../../../client/governance/governance.ts";
 import { checkChange } from "../../../../client/governance/governance-options.ts";
 import { jointStep } from "../../../../client/governance/joint-steps.ts";
-import { compare, type Kv, op } from "../../../../client/index.ts";
+import { compare, json, type Kv, op } from "../../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { crypto } from "../fake-replicas.ts";
@@ -333,4 +333,31 @@ test("the methods of administrators refuse options that they do not have, and a 
     }
   }
   await expect(administration.requireEncryption(undefined as never)).rejects.toThrow("expects true or false");
+});
+
+test("an undefined ifRevision does not make a deletion unconditional", async () => {
+  const { kv, run, left } = await filled();
+  expect(await run(() => kv.delete("a", { ifRevision: undefined }))).toBe("INVALID_ARGUMENT");
+  expect(await left()).toEqual(KEYS);
+});
+
+test("a transaction that is awaited without commit() fails", async () => {
+  const { kv } = await filled();
+  await expect(Promise.resolve(kv.txn().do(op.delete("a")))).rejects.toThrow("without commit()");
+});
+
+test("update and transact do not drop a stored field that the schema does not know", async () => {
+  const { clock, kv, run } = await filled();
+  const schema = { "~standard": { validate: (value: unknown) => ({ value: { n: (value as { n: number }).n } }) } };
+  const [strict, lenient] = [kv.withCodec(json(schema)), kv.withCodec(json(schema, { checkRoundTrip: false }))];
+  const next = (value: { n: number } | null) => ({ n: (value?.n ?? 0) + 1 });
+  const stored = async () => (await awaitResult(clock, kv.get("user"), 100))?.value;
+  await awaitResult(clock, kv.put("user", '{"n":1,"newer":true}'), 100);
+  const transact = () => kv.transact(async (tx) => tx.put(strict, "user", next(await tx.get(strict, "user"))));
+  expect(await run(() => strict.update("user", next))).toBe("DECODE_FAILED");
+  expect(await run(transact)).toBe("DECODE_FAILED");
+  expect(await run(() => kv.transact((tx) => tx.get(strict, "user")))).toBe("ok");
+  expect(await stored()).toBe('{"n":1,"newer":true}');
+  expect([await run(() => lenient.update("user", next)), await run(transact)]).toEqual(["ok", "ok"]);
+  expect(await stored()).toBe('{"n":3}');
 });
