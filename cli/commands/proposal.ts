@@ -4,7 +4,7 @@ import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
-import { outputName, writeOutput } from "../input/piped-files.ts";
+import { outputName, requireReplaceable, writeOutput } from "../input/piped-files.ts";
 import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
 import { forceOption, type ProposeOptions, STEPS_OPTION, withoutOption, withWait } from "../proposal/options.ts";
 import { type Io, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
@@ -218,10 +218,9 @@ function exportCommand(io: Io): Command {
     )
     .action(async (word: string, file: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { requireReplaceable } = await import("../proposal/file.ts");
       const { linesText, ownCommand } = await import("../proposal/text.ts");
       const { writeNameProofs } = await import("../proposal/name-proofs.ts");
-      requireReplaceable(file);
+      requireReplaceable(file, "proposal");
       const { id, proofs } = await reading(invocation, options, async (governance) => {
         const info = await governance.get(word);
         const text = await governance.export(info.id);

@@ -2,9 +2,9 @@
 import { statSync, writeFileSync } from "node:fs";
 import { readLimited } from "../../platform/read-limited.ts";
 import { systemCause } from "../../platform/system-cause.ts";
-import { usageError } from "../terminal/exit.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { CommandExit, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
-import { refuseProtectedFile } from "./protected-files.ts";
 
 /** Like `readLimited`, but also reads stdin. */
 export function readInput(path: string, bytesMax?: number): Buffer {
@@ -34,13 +34,27 @@ export function outputName(path: string): string {
   return isStdout(path) ? "FILE" : path;
 }
 
-/** After a file has gone to stdout, the command's messages go to stderr. @throws CommandExit (usage) */
+const TYPE = /"type"\s*:\s*"(\w+)"/;
+
+/**
+ * A change to sign replaces only one of its type, so that a mistyped path costs no key or backup.
+ * @throws CommandExit
+ */
+export function requireReplaceable(path: string, type: string | undefined): void {
+  const stats = isStdout(path) ? null : statSync(path, { throwIfNoEntry: false });
+  if (!stats?.isFile() || stats.size === 0) return;
+  const old = fileText(readLimited(path));
+  if (old.includes('"clusterId"') && TYPE.exec(old)?.[1] === type) return;
+  throw usageError(`${path} holds something else, so it will not be overwritten; choose another file`);
+}
+
+/** After a change has gone to stdout, the command's messages go to stderr. @throws CommandExit (usage) */
 export function writeOutput(io: Io, path: string, text: string): void {
-  if (!isStdout(path)) refuseProtectedFile(path);
   try {
+    requireReplaceable(path, TYPE.exec(text)?.[1]);
     if (isStdout(path)) (io.takeStdout?.() ?? io.stdout).write(text);
     else writeFileSync(path, text);
   } catch (error) {
-    throw usageError(`cannot write ${path} ${systemCause(error)}`);
+    throw error instanceof CommandExit ? error : usageError(`cannot write ${path} ${systemCause(error)}`);
   }
 }

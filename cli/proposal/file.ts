@@ -1,9 +1,7 @@
 /** Reads and signs the file that `kv proposal export` writes. Signing works offline. */
 
-import { statSync } from "node:fs";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import {
-  isProposalFile,
   PROPOSAL_FILE_BYTES_MAX,
   type ProposalFile,
   proposalFileText,
@@ -17,9 +15,8 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
-import { isStdout, outputName, readInput, writeOutput } from "../input/piped-files.ts";
+import { outputName, readInput, writeOutput } from "../input/piped-files.ts";
 import { APPROVE } from "../terminal/ask.ts";
-import { usageError } from "../terminal/exit.ts";
 import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import type { Command, Invocation } from "./connection.ts";
@@ -35,13 +32,6 @@ export function signedFileBytes(path: string): Uint8Array {
     const todo = "specify a file that kv proposal export or --sign-only wrote";
     throw new QuorateError("CONFIG_MISSING", `${path} cannot be read ${systemCause(cause)}; ${todo}`, { path }, cause);
   }
-}
-
-/** A mistyped path must not overwrite a key. @throws CommandExit (usage) */
-export function requireReplaceable(path: string): void {
-  const stats = isStdout(path) ? null : statSync(path, { throwIfNoEntry: false });
-  if (!stats?.isFile() || stats.size === 0 || isProposalFile(signedFileBytes(path))) return;
-  throw usageError(`${path} exists, and is not an exported proposal; choose another file`);
 }
 
 /** @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH */

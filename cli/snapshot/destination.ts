@@ -7,7 +7,6 @@ import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
-import { refuseProtectedFile } from "../input/protected-files.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { inTmpdir } from "../local/scratch-space.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -39,7 +38,6 @@ export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Des
     throw usageError(`${path} is a directory; specify a file in it, like ${join(path, "backup.qsnap")}`);
   }
   if (stat.isSocket()) throw usageError(`${path} is a socket; specify a file or a pipe, or - for stdout`);
-  refuseProtectedFile(path);
   if (!stat.isFile() || SYSTEM_FOLDERS.test(resolve(path))) return { type: "pipe", path };
   return { type: "file", path: realpathSync(path) };
 }

@@ -2,7 +2,7 @@
 
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { findDropped, findLoss, hasRoundedInteger } from "./json-loss.ts";
+import { findDropped, findLoss, hasRoundedInteger, hasRoundedNumber } from "./json-loss.ts";
 import { checkOptions } from "./options.ts";
 import { sameValue } from "./same-value.ts";
 
@@ -152,10 +152,13 @@ export function json<T>(
     },
   };
   builtIn.add(codec);
-  if (schema && options?.checkRoundTrip !== false) {
+  if (options?.checkRoundTrip !== false) {
     const decode = (raw: Uint8Array): T => {
       const kept = codec.decode(raw);
-      const dropped = findDropped(JSON.parse(textOf(raw) ?? ""), kept);
+      const text = textOf(raw) ?? "";
+      if (hasRoundedNumber(text))
+        throw new QuorateError("DECODE_FAILED", "rewriting the key would round a number; update it as text");
+      const dropped = schema && findDropped(JSON.parse(text), kept);
       if (!dropped) return kept;
       const todo = "let the schema keep unknown fields, or set checkRoundTrip to false";
       throw new QuorateError("DECODE_FAILED", `rewriting the key would drop ${placeOf(dropped)}; ${todo}`);

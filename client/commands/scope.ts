@@ -46,7 +46,7 @@ export class Scope<T> {
   }
 
   namespace(prefix: Key): Scope<T> {
-    return new Scope(this.codec, this.key(prefix));
+    return new Scope(this.codec, new Uint8Array(this.key(prefix)));
   }
 
   key(key: Key): Uint8Array {

@@ -2,7 +2,7 @@
 
 import type { Bounds, ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
-import { checkSurplus, USE_COMPARE } from "../base/options.ts";
+import { checkSurplus, invalidCall, isRecord, USE_COMPARE } from "../base/options.ts";
 import { ownCopy } from "../base/own-copy.ts";
 import { deletionBounds } from "../commands/deletion-bounds.ts";
 import type {
@@ -49,6 +49,9 @@ export function compare(of: Key | Bounds): Comparable {
   // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
   checkSurplus("compare", arguments[1], "it takes one key, or one object with prefix, or from and to");
   const own = ownCopy(of);
+  const bounds = isRecord(own) ? Object.values(own) : [];
+  if (bounds.length > 0 && bounds.every((bound) => bound === undefined))
+    throw invalidCall("compare", 'got only undefined bounds; for all keys, pass { prefix: "" }');
   const number =
     (target: "createRevision" | "modRevision" | "version") =>
     (relation: Relation, operand: bigint): Condition<never> => ({ of: own, target, relation, operand });

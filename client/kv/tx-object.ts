@@ -73,9 +73,10 @@ export async function runAttempt<R>(
     pending++;
     try {
       const stored = await (written ? written.value : reads.read(whole));
-      if (!written) storedValues.set(latin1(whole), stored);
       // A copy, because a codec may decode in place.
-      return stored && scope.decode(textOfKey(scope.seen(whole)), new Uint8Array(stored));
+      const value = stored && scope.decode(textOfKey(scope.seen(whole)), new Uint8Array(stored));
+      if (!written) storedValues.set(latin1(whole), stored);
+      return value;
     } finally {
       // Each read ends in its own pass of the event loop, even of a known key. So the code that awaits it has either
       // run before the function returns, or the read is still pending. Otherwise a forgotten await could commit half of

@@ -109,7 +109,8 @@ function lacksItsKey(one: Key | Bounds): boolean {
   if (typeof one !== "object" || one === null || !["key", "prefix", "from", "to"].some((name) => name in one))
     return false;
   const { prefix, from, to } = one as Bounds;
-  return (prefix ?? from ?? to) === undefined;
+  if (prefix !== undefined) return false;
+  return (from ?? to) === undefined || ("from" in one && from === undefined) || ("to" in one && to === undefined);
 }
 
 export function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {

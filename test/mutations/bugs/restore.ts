@@ -62,10 +62,10 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "output-replaces-a-key",
     breaks: "durability",
-    rule: "no output replaces a key, a cluster file or a node's configuration",
+    rule: "no output replaces a file of another kind",
     foundBy: "test/unit/cli/input/protected-files.test.ts",
     file: "cli/input/piped-files.ts",
-    find: "if (!isStdout(path)) refuse",
-    replace: "if (isStdout(path)) refuse",
+    find: "stats.size === 0) return;",
+    replace: "stats.size >= 0) return;",
   },
 ];

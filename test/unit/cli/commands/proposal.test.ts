@@ -142,7 +142,7 @@ test("kv rejects a client name as ambiguous if two clients share it or it matche
 
 test("kv proposal export refuses to overwrite a key file", async () => {
   const over = await kv("proposal", "export", "7f3a", folder.in("admin.key"));
-  expect(over).toMatchObject({ code: 2, err: expect.stringContaining("is not an exported proposal") });
+  expect(over).toMatchObject({ code: 2, err: expect.stringContaining("will not be overwritten") });
 });
 
 describe("kv sign on an exported proposal for an administrative change", () => {

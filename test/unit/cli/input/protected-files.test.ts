@@ -3,14 +3,19 @@ import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { writeOutput } from "../../../../cli/input/piped-files.ts";
 import { receiptFileAt } from "../../../../cli/receipt/receipt-file.ts";
-import { destinationAt } from "../../../../cli/snapshot/destination.ts";
+import { destinationAt, refuseOtherFile } from "../../../../cli/snapshot/destination.ts";
 import { folderPerTest, kv, testIo } from "../streams.ts";
 
 const folder = folderPerTest();
-const WRITERS = [(path: string) => destinationAt(path, testIo()), (path: string) => writeOutput(testIo(), path, "new")];
+const statement = (signed: string) =>
+  JSON.stringify({ format: 1, clusterId: "00", type: "statement", signed }, null, 2);
+const WRITERS = [
+  (path: string) => refuseOtherFile(destinationAt(path, testIo()), "11"),
+  (path: string) => writeOutput(testIo(), path, statement("01")),
+];
 const PEM = "-----BEGIN EC PRIVATE KEY-----\n";
 
-test("no output replaces a key, a cluster file or a node's configuration", async () => {
+test("no output replaces a file of another kind", async () => {
   await kv(["init", "--replicas", "1", "--dir", folder.path]);
   const made = {
     pem: `-----BEGIN CERTIFICATE-----\n${PEM}`,
@@ -18,6 +23,8 @@ test("no output replaces a key, a cluster file or a node's configuration", async
     join: '{"clusterId":"00","member":{}}',
     charter: '{"format":1,"parties":[]}',
     "cluster.json.views": "links",
+    backup: 'QSNAP1{"clusterId":"00"}',
+    export: '{"type":"statement"}',
   };
   for (const [name, content] of Object.entries(made)) writeFileSync(folder.in(name), content);
   symlinkSync("admin.key", folder.in("link"));
@@ -26,12 +33,7 @@ test("no output replaces a key, a cluster file or a node's configuration", async
       expect(() => write(folder.in(name)), name).toThrow("will not be overwritten");
 });
 
-test.for([
-  ["a snapshot that stores keys", `QSNAP1{"clusterId":"00","members":[]}\n${PEM}`],
-  ["an export that stores keys", JSON.stringify({ key: "signSeed", value: `{"signSeed":"00"}\n${PEM}` })],
-  ["a signed statement", JSON.stringify({ format: 1, clusterId: "00", type: "statement", signed: "00" }, null, 2)],
-] as const)("an output replaces %s", ([, content]) => {
-  writeFileSync(folder.in("file"), content);
-  for (const write of WRITERS) write(folder.in("file"));
-  expect(readFileSync(folder.in("file"), "utf8")).toBe("new");
+test("a change to sign replaces an earlier one", () => {
+  for (const signed of ["00", "01"]) writeOutput(testIo(), folder.in("file"), statement(signed));
+  expect(readFileSync(folder.in("file"), "utf8")).toBe(statement("01"));
 });

@@ -1,21 +1,9 @@
 /** Which files a snapshot may replace. */
 import { writeFileSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
-import { destinationAt, refuseOtherFile } from "../../../../cli/snapshot/destination.ts";
-import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
-import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { refuseOtherFile } from "../../../../cli/snapshot/destination.ts";
 import { temporaryFolder } from "../streams.ts";
 import { History, Keys } from "./histories.ts";
-
-it("a destination may exist, unless it holds a private key", () => {
-  const folder = temporaryFolder();
-  onTestFinished(folder.remove);
-  const path = folder.in("file");
-  writeFileSync(path, "older");
-  expect(destinationAt(path, process).type).toBe("file");
-  writeFileSync(path, keyFileText("client", newIdentity(nodeCrypto)));
-  expect(() => destinationAt(path, process)).toThrow("holds a private key");
-});
 
 it("a snapshot replaces only an empty file or a snapshot of the same cluster", async () => {
   const folder = temporaryFolder();

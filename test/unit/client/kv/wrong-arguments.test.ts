@@ -341,6 +341,37 @@ test("an undefined ifRevision does not make a deletion unconditional", async () 
   expect(await left()).toEqual(KEYS);
 });
 
+test("a namespace keeps its prefix if the caller reuses the buffer", async () => {
+  const { kv, run, left } = await filled();
+  const prefix = Buffer.from("in/cache/");
+  const cache = kv.namespace(prefix);
+  prefix.write("in/users/");
+  await run(() => cache.deletePrefix(""));
+  expect(await left()).toEqual(["a", "in/users/1", "z"]);
+});
+
+test("an undefined bound widens neither a receipt nor a condition, and json takes no Buffer", async () => {
+  const { kv, run } = await filled();
+  expect(await run(() => kv.receipt({ from: "a", to: undefined }))).toBe("INVALID_ARGUMENT");
+  expect(await run(() => compare({ prefix: undefined }))).toBe("INVALID_ARGUMENT");
+  expect(await run(() => kv.withCodec(json()).put("a", { b: Buffer.from("a") }))).toBe("INVALID_ARGUMENT");
+});
+
+test.for([
+  ["12345678.12345678901234567890123", "DECODE_FAILED"],
+  ["9007199254740993.0", "DECODE_FAILED"],
+  ["1e-400", "DECODE_FAILED"],
+  ["1e400", "DECODE_FAILED"],
+  ["0.10000000000000001", "ok"],
+  ["1.100000000000000000000", "ok"],
+  ["0.0000000000000000000", "ok"],
+  ['"0.12345678901234567890123"', "ok"],
+] as const)("an update of JSON with %s gives %s", async ([number, expected]) => {
+  const { clock, kv, run } = await filled();
+  await awaitResult(clock, kv.put("j", `{"x":${number}}`), 100);
+  expect(await run(() => kv.withCodec(json<object>()).update("j", (value) => ({ ...value, y: 1 })))).toBe(expected);
+});
+
 test("a transaction that is awaited without commit() fails", async () => {
   const { kv } = await filled();
   await expect(Promise.resolve(kv.txn().do(op.delete("a")))).rejects.toThrow("without commit()");
