@@ -15,6 +15,9 @@ fail() {
   exit "$1"
 }
 
+# A closed pipe must not end the run before the rotation.
+say() { (echo "$1") 2>/dev/null || true; }
+
 [ $# = 2 ] || fail 2 "usage: KV_CLUSTER=cluster.json quorate-backup FOLDER KEEP"
 keep=$2
 case $keep in '' | *[!0-9]* | 0* | ???????*) fail 2 "KEEP must be a number from 1 to 999999, not \"$keep\"" ;; esac
@@ -48,10 +51,7 @@ for views in "$folder/cluster.json.views" "$named.views" "$(readlink -f -- "$nam
   if [ -e "$views" ] && [ "$(wc -c <"$views")" -gt "$(wc -c <"$copy.views")" ]; then cat "$views" >"$copy.views"; fi
 done
 [ -s "$copy.views" ] || rm "$copy.views"
-case ${KV_IDENTITY:-}${KV_IDENTITY_DATA:-} in
-  *[![:space:]]*) ;;
-  *) KV_IDENTITY=$(dirname -- "$named")/client.key && export KV_IDENTITY ;;
-esac
+[ -n "${KV_IDENTITY+set}${KV_IDENTITY_DATA+set}" ] || { KV_IDENTITY=$(dirname -- "$named")/client.key && export KV_IDENTITY; }
 export KV_CLUSTER="$copy"
 
 name=$(date -u +%Y%m%dT%H%M%SZ).qsnap
@@ -82,7 +82,7 @@ sync "$name" "$name.sha256"
 mv "$name.sha256" "$name" "$folder"
 cd "$folder"
 sync .
-echo "saved and verified $folder/$name"
+say "saved and verified $folder/$name"
 
 # Only older backups hold lost writes. The note stays, because new writes soon raise the revision again.
 last=$(cat .revision 2>/dev/null) || last=0
@@ -96,14 +96,15 @@ mv "$new/revision" .revision
 [ ! -e WRITES-LOST ] ||
   fail 1 "$(head -n 1 WRITES-LOST), so nothing is deleted; copy the earlier backups elsewhere, then delete $folder/WRITES-LOST"
 
-# The new backup is always kept, because the clock may have been set back.
+# Backups from the future stay and do not count: this run's clock may be wrong, or theirs was.
 good=1
 damaged=
+reached=
 for old in $(printf '%s\n' ????????T??????Z.qsnap | grep -x '[0-9TZ]*\.qsnap' | sort -r); do
-  [ "$old" != "$name" ] || continue
+  [ -n "$reached" ] || { [ "$old" != "$name" ] || reached=yes; continue; }
   if [ "$good" -ge "$keep" ]; then
     rm -f "$old" "$old.sha256"
-    echo "deleted $folder/$old"
+    say "deleted $folder/$old"
   elif sha256sum --check --status "$old.sha256" 2>/dev/null; then
     good=$((good + 1))
   else

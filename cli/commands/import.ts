@@ -3,7 +3,7 @@
 import { Command, Option } from "commander";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
-import { EMPTY } from "../../protocol/base/bytes.ts";
+import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
@@ -166,6 +166,8 @@ function leasedKeysOf({ leasedKeys, leasedTtl, fromEtcd }: ImportOptions): Arriv
   return leasedKeys ?? (fromEtcd === undefined ? "skip" : "lease");
 }
 
+const isForbidden = (error: unknown): boolean => error instanceof QuorateError && error.code === "NOT_PERMITTED";
+
 /** @throws CommandExit (usage) */
 async function fileCopy(
   file: string | undefined,
@@ -192,13 +194,19 @@ async function fileCopy(
   return (kv, arrival) => {
     const { expectRevision: onEtcdRevision, deletesHistory, note, omit } = arrival;
     const target: ImportTarget = {
-      put: (key, value, own) => kv.put(key, value, { ...expiryOf(options), ttl: own?.ttl ?? options.ttl }),
+      put: (key, value, own) =>
+        kv.put(key, value, { ...expiryOf(options), ttl: own?.ttl ?? options.ttl }).catch(async (error: unknown) => {
+          // An append rule forbids the rewrite, so an interrupted import could otherwise never be completed.
+          const stored =
+            isForbidden(error) && (own?.ttl ?? options.ttl) === undefined && (await kv.get(key).catch(() => null));
+          if (!stored || !sameBytes(stored.value, value)) throw error;
+        }),
       outcome: (...request) => kv.outcome(...request),
     };
     const mayHaveValue = (key: Uint8Array): Promise<boolean> =>
       kv.get(key).then(
         (entry) => entry !== null && entry.value.length > 0,
-        (error: unknown) => (error instanceof QuorateError && error.code === "NOT_PERMITTED") || Promise.reject(error),
+        (error: unknown) => isForbidden(error) || Promise.reject(error),
       );
     return source(
       { deletesHistory, mayHaveValue, onEtcdRevision, note, omit, allowEmptyValues: options.allowEmptyValues },

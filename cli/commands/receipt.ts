@@ -85,7 +85,8 @@ function keysOf(key: string | undefined, options: ReceiptCommandOptions): Receip
     const empty = `${prefix === "" ? "--prefix" : "--from"} is empty; is a variable not set?`;
     throw usageError(`${empty} For a receipt that reveals every key and value, write --all`);
   }
-  if (hasBounds || options.changesAfter !== undefined) return rangeOf(options);
+  const isOneRevision = options.revision !== undefined && options.changesAfter === options.revision - 1n;
+  if (hasBounds || isOneRevision) return rangeOf(options);
   throw usageError("specify a KEY, a --prefix, --from and --to, or --all; see kv receipt --help");
 }
 

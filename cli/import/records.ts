@@ -7,6 +7,7 @@
  * - If a record is invalid, all records before it are imported, and none after it.
  */
 import { UnknownOutcomeError } from "../../client/base/errors.ts";
+import type { PutOptions } from "../../client/base/kv-types.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { BytesKv } from "../cluster/session.ts";
@@ -19,7 +20,9 @@ export const BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024;
 const ATTEMPTS_MAX = 4;
 const HISTORY_PAUSE_MS = 5_000;
 
-export type ImportTarget = Pick<BytesKv, "put" | "outcome">;
+export interface ImportTarget extends Pick<BytesKv, "outcome"> {
+  put(key: Uint8Array, value: Uint8Array, options?: PutOptions): Promise<unknown>;
+}
 
 export interface ImportRecord extends KeyValue {
   /** Records of the same queue are written one after the other. */

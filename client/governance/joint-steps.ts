@@ -67,6 +67,9 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
   const pinned = operations.map(rangeOf);
+  const deletesSetting = change.type !== "write" && operations[0]?.type === "delete";
+  if (deletesSetting && pinned.some((range) => present?.of(range)?.modRevision === 0))
+    throw new QuorateError("INVALID_ARGUMENT", `there is no such ${change.type} to delete; kv rule list shows them`);
   // Under an `owned` rule the last writer owns a key, so the keys under a new rule must not change after approval.
   if (
     change.type === "rule" &&

@@ -108,9 +108,10 @@ describe.skipIf(process.platform !== "linux")("the quorate-backup script", () =>
     expect(readFileSync(inFolder("cluster.json"), "utf8")).toBe(good);
   });
 
-  test("names no key file if KV_IDENTITY_DATA is set", () => {
+  test("names no key file if KV_IDENTITY or KV_IDENTITY_DATA is set, even if it is empty", () => {
     writeFileSync(join(top, "bin/kv"), KV.replace("case", '[ -z "$KV_IDENTITY" ] || exit 2\ncase'));
     expect([backUp(11).status, backUp(12, { KV_IDENTITY_DATA: "{}" }).status]).toEqual([2, 0]);
+    expect(backUp(13, { KV_IDENTITY: "" }).status).toBe(0);
   });
 
   test("ignores CDPATH", () => {
@@ -123,9 +124,15 @@ describe.skipIf(process.platform !== "linux")("the quorate-backup script", () =>
     expect(days()).toEqual([11]);
   });
 
-  test("keeps the new backup when the clock was set back", () => {
-    for (const day of [21, 22, 11]) backUp(day);
-    expect(days()).toEqual([11, 22]);
+  test("neither counts nor deletes backups that are dated in the future", () => {
+    for (const day of [21, 22, 11, 12, 13]) backUp(day);
+    expect(days()).toEqual([12, 13, 21, 22]);
+  });
+
+  test("rotates although its output is a closed pipe", () => {
+    for (const day of [11, 12]) backUp(day);
+    const closed = `mkfifo pipe; exec 3<>pipe 4>pipe 3<&-; sh '${SCRIPT}' 'my backups' 2 >&4`;
+    expect([backUp(13, {}, ["sh", "-c", closed]).status, days()]).toEqual([0, [12, 13]]);
   });
 
   test("does not count another cluster's backups towards retention, and reads a UTF-16 cluster file", () => {

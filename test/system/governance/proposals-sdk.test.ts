@@ -156,4 +156,6 @@ test("a proposal with a star in a prefix is refused, unless the prefix is bytes 
   const prefix = new TextEncoder().encode("log/*");
   expect(await owner.propose({ type: "rule", prefix, kind: "append" })).toMatchObject({ state: "done" });
   expect(await owner.propose({ type: "rule", prefix: "log/*", kind: null })).toMatchObject({ state: "done" });
+  await expect(owner.propose({ type: "rule", prefix, kind: null })).rejects.toThrow("there is no such rule");
+  await expect(owner.propose({ type: "quota", party: "*", bytes: null })).rejects.toThrow("there is no such quota");
 }, 120_000);

@@ -63,6 +63,12 @@ test.each([
   },
 );
 
+test("kv import can be repeated under an append rule, but changes no value there", async () => {
+  const { kv } = newCluster(LEVEL_NEWEST, { "rule/log/": "append" });
+  const codeOf = async (value: string) => (await kv("import -", `{"key":"log/1","value":"${value}"}\n`)).code;
+  expect([await codeOf("a"), await codeOf("a"), await codeOf("b")]).toEqual([0, 0, 4]);
+});
+
 test("kv import keeps retrying while the cluster answers HISTORY_FULL", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());

@@ -64,7 +64,9 @@ describe("kv receipt", () => {
     expect(existsSync(file)).toBe(false);
     expect((await kv(["receipt", "--all", "--file", file])).out).toMatch(/; it holds 2 keys\n$/);
     expect(proven().entries).toMatchObject([{ key: "a" }, { key: "b" }]);
-    expect((await kv(["receipt", "--changes-after", "1", "--file", file])).out).toMatch(/; it holds 1 change\n$/);
+    expect((await kv(["receipt", "--all", "--changes-after", "1", "--file", file])).out).toMatch(
+      /; it holds 1 change\n$/,
+    );
   });
 
   test("saves the receipt with --file, and prints its metadata with -o json", async () => {
@@ -86,6 +88,7 @@ describe("kv receipt", () => {
     ["--prefix together with --all", "--prefix a --all"],
     ["--prefix together with --to", "--prefix a --to b"],
     ["a range whose start is after its end", "--from b --to a"],
+    ["the changes of all keys in several revisions without --all", "--changes-after 1 --revision 3"],
     ["a --changes-after that is not a number", "a --changes-after x"],
     ["a --changes-after that is later than --revision", "a --changes-after 3 --revision 2"],
   ])("rejects %s as a usage error", async (_, line) => {
