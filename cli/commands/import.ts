@@ -139,6 +139,7 @@ export function importCommand(io: Io): Command {
       const format = requireFormat(globals, ["simple", "json"]);
       const { fromEtcd } = options;
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
+      if (options.prefix === "") throw usageError("--prefix is empty; is a variable not set? For no prefix, omit it");
       const leasedKeys = leasedKeysOf(options);
       const copy =
         fromEtcd === undefined
@@ -228,7 +229,6 @@ async function openInput(
     const { openSource } = await import("../import/sources.ts");
     return await openSource(io, globals, file, { formerView, check: { allowIncomplete, allowEmptyValues } });
   }
-  if (prefix === "") throw usageError("--prefix is empty; omit it to use the names as keys");
   const { openConfig } = await import("../import/config-files.ts");
   return await openConfig(io, file, { format, prefix: argumentBytes(prefix ?? "") });
 }

@@ -1,11 +1,12 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
+import { existsSync } from "node:fs";
 import { Command, Option } from "commander";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import type { KeyName } from "../../client/governance/review/standard-steps.ts";
 import type { MembershipChange } from "../../client/governance/steps.ts";
 import { NEVER_SENT } from "../../client/session/newest-view.ts";
-import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { parseJoinFile, parseRotationFile } from "../../protocol/config/member-file.ts";
@@ -259,6 +260,7 @@ function rotateKeyCommand(io: Io): Command {
 }
 
 interface AdministratorsOptions {
+  readonly force?: true;
   readonly name?: readonly string[];
   readonly threshold?: number;
 }
@@ -282,15 +284,25 @@ function setAdministratorsCommand(io: Io): Command {
         (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), parseName(name)],
       ),
     )
-    .action((words: readonly string[], { name, threshold }: AdministratorsOptions, command: Command) => {
+    .action((words: readonly string[], { name, threshold, force }: AdministratorsOptions, command: Command) => {
       const keys = words.map((word) => signKeyIn(word));
       if (new Set(keys.map(latin1)).size < keys.length) throw usageError("the same key is given twice");
       if (keys.length > ADMINISTRATORS_MAX)
         throw usageError(`there can be at most ${ADMINISTRATORS_MAX} administrators`);
       const names = namesOf(keys, name);
-      return submit(io, command, () => ({ type: "administrators", keys, threshold, names }));
+      return submit(io, command, (view) => {
+        // Any 64 digits pass as a key, also a client's id or a key with a typo.
+        const isKnown = (key: Uint8Array): boolean => view.administrators.some((each) => sameBytes(each, key));
+        const sure = keys.filter((key, at) => isKnown(key) || existsSync(words[at] ?? "")).length;
+        const needed = threshold ?? view.administratorThreshold;
+        if (!force && sure < needed && needed <= keys.length) throw usageError(LOCKOUT);
+        return { type: "administrators", keys, threshold, names };
+      });
     });
 }
+
+const LOCKOUT =
+  "if these digits are not the right keys, nobody can change the cluster again; specify the keys as files, or check them and add --force";
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, CLUSTER_MISMATCH */
 function readMemberFile<T extends { readonly cluster: Digest }>(

@@ -1,9 +1,3 @@
-/**
- * `kv export --format`. Guarantees:
- * - All settings are checked before the first is written.
- * - Importing an export under the same prefix gives the same keys and values, unless it is written without quotes.
- */
-import { stringify as yamlText } from "yaml";
 import { textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
@@ -11,7 +5,7 @@ import { asciiJson, type Io, writeOut } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { formatEnvLine } from "./config-env.ts";
 import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, type Setting, TOO_LARGE } from "./config-formats.ts";
-import { nestedJson, nestedYaml, YAML_STYLE } from "./config-nested.ts";
+import { nestedJson, nestedYaml, quotedYaml } from "./config-nested.ts";
 import { checkEnv, type EnvOptions } from "./env-hazards.ts";
 import { NamedKeys } from "./named-keys.ts";
 
@@ -25,7 +19,7 @@ export interface ConfigExport extends ConfigOptions, EnvOptions {
 const WRITERS: Record<ConfigFormat, (settings: readonly Setting[], options: ConfigExport) => string> = {
   json: (settings, { nested }) =>
     `${nested ? nestedJson(settings) : JSON.stringify(Object.fromEntries(settings), null, 2)}\n`,
-  yaml: (settings, { nested }) => (nested ? nestedYaml(settings) : yamlText(new Map(settings), YAML_STYLE)),
+  yaml: (settings, { nested }) => (nested ? nestedYaml(settings) : quotedYaml(new Map(settings))),
   env(settings, options) {
     const text = settings.map((setting) => formatEnvLine(setting, options.quotes ?? true)).join("");
     checkEnv(settings, options.prefix, options);

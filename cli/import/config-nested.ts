@@ -10,7 +10,15 @@ import { parseJsonValue } from "./config-object.ts";
 import { type Entry, jsonText, List, Literal, NULL, type Value } from "./config-values.ts";
 
 /** All strings are quoted, because each version of YAML converts other scalars. */
-export const YAML_STYLE = { defaultStringType: "QUOTE_DOUBLE", doubleQuotedAsJSON: true } as const;
+const YAML_STYLE = { defaultStringType: "QUOTE_DOUBLE", doubleQuotedAsJSON: true } as const;
+
+/** YAML forbids these raw, or reads them as line breaks. The library escapes only what JSON does. */
+const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
+
+export function quotedYaml(value: unknown, options: { readonly schema?: "failsafe" } = {}): string {
+  const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return yamlText(value, { ...YAML_STYLE, ...options }).replace(UNPRINTABLE, escaped);
+}
 
 /** @throws LineError */
 export function nestedJson(settings: readonly Setting[]): string {
@@ -22,7 +30,7 @@ export function nestedYaml(settings: readonly Setting[]): string {
   const root = nest(settings);
   // Indentation can multiply the size, and the library has no limit. YAML is seldom much shorter than JSON.
   indentedJson(root, 4 * CONFIG_BYTES_MAX);
-  return yamlText(yamlOf(root), { ...YAML_STYLE, schema: "failsafe" });
+  return quotedYaml(yamlOf(root), { schema: "failsafe" });
 }
 
 function indentedJson(root: Value, charactersMax: number): string {

@@ -56,6 +56,7 @@ export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
 
 const HEAD_BYTES = 64;
 const DAMAGED = "the file is truncated, or the JSON around its records is invalid";
+const OUTDATED = "this change has a lease, but an earlier one of its key has none; keep only the one to import";
 const ETCD_SNAPSHOT = { at: 16, magic: "\xed\xda\x0c\xed" };
 const ETCD_SNAPSHOT_ADVICE =
   "this is an etcd snapshot, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
@@ -140,6 +141,8 @@ async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): A
   let head: readonly Uint8Array[] = [];
   let last: LineRecord | null = null;
   let isEmpty = true;
+  /** The keys of changes without a lease. */
+  const permanent = new Set<string>();
   const inspect = (fields: Fields): void => extent.add(fields);
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
@@ -152,6 +155,11 @@ async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): A
         if (record === null || isOlder(record, last)) return null;
         extent.addRecord(record);
         if (record.isDeletion) throw new LineError("a deletion is not a record; remove the line, and use kv delete");
+        if (record.revision !== undefined) {
+          // An import skips a key with a lease by default, which would leave its outdated value.
+          if (record.lease !== undefined && permanent.has(latin1(record.key))) throw new LineError(OUTDATED);
+          if (record.lease === undefined) permanent.add(latin1(record.key));
+        }
         last = record;
         return record;
       });
@@ -166,6 +174,8 @@ async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): A
   if (onExtent) return onExtent(extent);
   const gap = isEmpty ? "the input is empty, as after a failed command" : extent.gapIn("");
   if (gap !== null) omit(gap);
+  if (extent.hasOverlapIn(""))
+    omit("the file has overlapping exports, of which only the last line for each key counts");
 }
 
 /** Names `--format` if the lines of a file without any valid record look like a configuration. */

@@ -55,6 +55,7 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
   if (v2Keys?.length && count === 0 && bounds.to === null)
     throw new CommandExit(EXIT.REFUSED, "nothing was imported, because etcd has only v2 keys");
   checkV2Keys(move, v2Keys);
+  if (count === 0) omit(arrival, `etcd has no key to copy; check the endpoint${bounds.to ? " and --prefix" : ""}`);
   arrival.expectRevision(revision);
   arrival.note(`copying ${count === 1 ? "the key" : `the ${count} keys`} that etcd has at revision ${revision}`);
   const leases = new CopiedLeases(kv, (id) => etcd.leaseSeconds(id));

@@ -1,6 +1,6 @@
 /** The methods of `Kv` that concern parties (docs/internals/rules.md). */
 
-import { bytesOf, concat, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
+import { bytesOf, concat, fromHex, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADDED_GRANT_BYTES_MAX, KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
@@ -121,6 +121,8 @@ export abstract class PartyCalls {
     if (!isName(name)) throw invalid(NAME_RULE);
     refuseStars([options.read, options.write]);
     const identity = await this.#identityOf(options.identity);
+    if (view.administrators.some((key) => sameBytes(key, identity.signKey)))
+      throw invalid("this is an administrator's key, which an application must not get; specify a new key file");
     const grant = grantBody({ ...options, keys: publicKeysBytes(identity) });
     if (grant.length > ADDED_GRANT_BYTES_MAX)
       throw invalid(`the rights of an added client are limited to ${ADDED_GRANT_BYTES_MAX} bytes; use fewer prefixes`);

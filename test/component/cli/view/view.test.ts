@@ -330,6 +330,7 @@ describe("kv view set-administrators", () => {
       ["client.key"],
       /client\.key does not contain an administrator's key/,
     ],
+    ["digits as the only key, without --force", [hex(newIdentity(crypto).signKey)], /nobody can change the cluster/],
     ["a key file that does not exist", ["no-such.pub"], /cannot be read/],
   ])("rejects %s", async (_, names, reason) => {
     const files = names.map((name) => (name.includes(".") ? folder.in(name) : name));
@@ -344,7 +345,7 @@ describe("kv view set-administrators", () => {
     const key = hex(newIdentity(crypto).signKey);
     const few = await kv("view", "set-administrators", key, "--threshold", "2", "--yes");
     expect(few).toMatchObject({ code: 4, err: expect.stringContaining("(THRESHOLD)") });
-    const alone = await kv("view", "set-administrators", key, "--dry-run");
+    const alone = await kv("view", "set-administrators", key, "--dry-run", "--force");
     expect(alone.out).toContain("note: there is one key: if it is lost, the cluster can no longer be changed\n");
   });
 });

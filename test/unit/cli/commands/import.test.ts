@@ -19,9 +19,10 @@ import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { LEVEL_4 } from "../../../support/levels.ts";
-import { testIo } from "../streams.ts";
+import { folderPerTest, testIo } from "../streams.ts";
 import { newCluster } from "./fake-cluster.ts";
 
+const folder = folderPerTest();
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
 test("kv import skips exported keys with a lease unless --leased-keys permanent is given", async () => {
@@ -67,6 +68,30 @@ test("kv import can be repeated under an append rule, but changes no value there
   const { kv } = newCluster(LEVEL_NEWEST, { "rule/log/": "append" });
   const codeOf = async (value: string) => (await kv("import -", `{"key":"log/1","value":"${value}"}\n`)).code;
   expect([await codeOf("a"), await codeOf("a"), await codeOf("b")]).toEqual([0, 0, 4]);
+});
+
+test("kv import lets no outdated value win in silence", async () => {
+  const { kv, listed } = newCluster();
+  const exported = async (value: string) => {
+    await kv(`put a ${value}`);
+    return (await kv("export")).out;
+  };
+  const [older, newer] = [await exported("old"), await exported("new")];
+  const file = folder.in("input");
+  const change = (revision: number, lease?: string) =>
+    `${JSON.stringify({ type: "put", key: "a", value: "old", revision, lease })}\n`;
+  for (const text of [newer + older, change(1) + change(2, "0000000000000001")]) {
+    writeFileSync(file, text);
+    expect(await kv(`import ${file}`)).toMatchObject({ code: 2, err: expect.stringContaining("nothing was imported") });
+  }
+  expect(await listed()).toBe("a\tnew\n");
+});
+
+test("a YAML export escapes the characters that other parsers refuse or change", async () => {
+  const { kv } = newCluster();
+  await kv("import -", `${JSON.stringify({ key: "a\x85", value: "\x7f\x80\u2028" })}\n`);
+  for (const form of ["", " --nested"])
+    expect((await kv(`export --format yaml${form}`)).out).toBe('"a\\u0085": "\\u007f\\u0080\\u2028"\n');
 });
 
 test("kv import keeps retrying while the cluster answers HISTORY_FULL", async () => {
@@ -478,7 +503,7 @@ describe("kv import --from-etcd", () => {
   });
 
   test.for([
-    ["has no keys", 0, [], "copied"],
+    ["has no keys", 0, [], "no key to copy"],
     ["sends too few keys", 9, entries, "sent only 5"],
     ["has a key that is too long", 2, [entry("a", 2), entry("b".repeat(5_000), 3)], "shorten this one"],
   ] as const)("keeps the history if etcd %s", async ([, count, sent, outcome]) => {

@@ -372,6 +372,12 @@ test.for([
   expect(await run(() => kv.withCodec(json<object>()).update("j", (value) => ({ ...value, y: 1 })))).toBe(expected);
 });
 
+test("an administrator's key cannot become an added client", async () => {
+  const { kv, cluster } = await filled();
+  const adding = kv.addClient({ identity: cluster.world.administrators[0] as never, name: "alice/app", read: ["a"] });
+  await expect(adding).rejects.toThrow("an administrator's key");
+});
+
 test("a transaction that is awaited without commit() fails", async () => {
   const { kv } = await filled();
   await expect(Promise.resolve(kv.txn().do(op.delete("a")))).rejects.toThrow("without commit()");
