@@ -9,7 +9,7 @@ import { Administration } from "./admin/administration.ts";
 import { checkOptions, checkSurplus, invalidCall, isRecord, type Known, kindOf } from "./base/options.ts";
 import type { Transport } from "./base/ports.ts";
 import { readClusterFile, readIdentityFile, readOrCreateKeyFile } from "./files/identity-file.ts";
-import { addressesBeside, viewFile, viewsBeside } from "./files/view-file.ts";
+import { addressesBeside, requireViewFile, viewFile, viewsBeside } from "./files/view-file.ts";
 import type { Governance } from "./governance/governance.ts";
 import type { Kv } from "./kv/kv.ts";
 import {
@@ -96,6 +96,7 @@ function viewsFor({
 }: Pick<ConnectServiceOptions, "views" | "viewFile"> & Pick<Files, "cluster">) {
   if (views) return views;
   const addresses = typeof cluster === "string" ? addressesBeside(cluster) : undefined;
+  if (keptIn !== undefined) requireViewFile(keptIn);
   if (keptIn !== undefined) return { ...viewFile(keptIn, addresses), saveAddresses: () => undefined };
   if (typeof cluster !== "string") return undefined;
   return { ...viewFile(viewsBeside(cluster), addresses), save: () => undefined, saveAddresses: () => undefined };

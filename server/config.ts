@@ -385,6 +385,9 @@ function naming<T>(source: string | undefined, read: () => T): T {
 function tokenOf(name: string | undefined, beside: (other: string) => string): string | null {
   if (name === undefined) return null;
   const file = beside(name);
+  // The name may be the token itself.
+  if (!existsSync(file))
+    throw new QuorateError("CONFIG_MISSING", "the file of admin.tokenFile does not exist; specify a path");
   const token = readConfigBytes(file, "a file with a token of at least 16 characters").toString("utf8").trim();
   refuseReadable(file);
   if (/^[\x21-\x7e]{16,1024}$/.test(token)) return token;

@@ -118,7 +118,8 @@ function userOf(user: string | undefined, passwordFile: string): NonNullable<Lis
   try {
     password = readFileSync(passwordFile, "utf8").replace(/\r?\n$/, "");
   } catch (error) {
-    throw usageError(`--password-file ${passwordFile} cannot be read ${systemCause(error)}`);
+    // The name may be the password itself.
+    throw usageError(`the file of --password-file cannot be read ${systemCause(error)}`);
   }
   refuseReadable(passwordFile);
   // Guesses are not throttled, so the length must defeat them.

@@ -1,3 +1,8 @@
+/**
+ * `kv export --format`. Guarantees:
+ * - All settings are checked before the first is written.
+ * - Importing an export under the same prefix gives the same keys and values, unless it is written without quotes.
+ */
 import { textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";

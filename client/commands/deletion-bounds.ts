@@ -23,7 +23,13 @@ export function deletionBounds(bounds: Bounds): Bounds {
   const given = NAMES.filter((name) => name in bounds || bounds[name] !== undefined);
   if (given.length === 0) refuse("no bounds");
   for (const name of given) if ((bounds[name] ?? null) === null) refuse(`{ ${name}: ${bounds[name]} }`);
+  if (given.length === 1 && bounds.from?.length === 0) refuse("only an empty from");
   return Object.fromEntries(given.map((name) => [name, bounds[name]]));
+}
+
+/** For a call that deletes the history of all keys. @throws QuorateError INVALID_ARGUMENT */
+export function refuseNamespace(call: string, prefix: Uint8Array): void {
+  if (prefix.length > 0) throw invalidCall(call, "deletes the history of all keys; call it outside of the namespace");
 }
 
 /** Every deletion of a range gets its command here. @throws QuorateError INVALID_ARGUMENT, KEY_TOO_LARGE */

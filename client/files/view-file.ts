@@ -5,8 +5,10 @@
 import { randomBytes } from "node:crypto";
 import { lstatSync, realpathSync, statSync } from "node:fs";
 import { readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { readLimited } from "../../platform/read-limited.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADDRESSES_SUFFIX } from "../../protocol/membership/address-list.ts";
-import { VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
+import { CHAIN_MAGIC_TEXT, VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
 import type { ViewStore } from "../connections/view-follower.ts";
 
 /** Enough for thousands of views. */
@@ -40,6 +42,18 @@ export function viewFile(path: string, addresses?: string): ViewStore {
     loadAddresses: () => read(addresses),
     saveAddresses: (bytes) => replace(addresses, bytes),
   };
+}
+
+/**
+ * Saving replaces the file, which after a slip may be a key or the cluster file.
+ * @throws QuorateError CONFIG_INVALID
+ */
+export function requireViewFile(path: string): void {
+  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return;
+  const head = readLimited(path, CHAIN_MAGIC_TEXT.length).toString("latin1", 0, CHAIN_MAGIC_TEXT.length);
+  // A power failure can leave a view file short, or filled with zeros.
+  if (CHAIN_MAGIC_TEXT.startsWith(head.replace(/\0+$/, ""))) return;
+  throw new QuorateError("CONFIG_INVALID", `viewFile ${path} holds something else; choose another file`, { path });
 }
 
 async function read(path: string): Promise<Uint8Array | null> {

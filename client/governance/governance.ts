@@ -404,7 +404,8 @@ export class Governance implements AsyncDisposable {
   async #approve(survey: Survey, proposal: Proposal, options: ApproveOptions & WaitOptions, given?: Ballot[]) {
     const review = reviewOf(proposal, survey.reviewContext());
     requireApprovable(review, options);
-    await options.confirm?.(review);
+    if ((await options.confirm?.(review)) === false)
+      throw new QuorateError("ABORTED", "confirm() returned false, so nothing was approved");
     const ballots = await this.#cast(options, (by) => castApproval(this.#parts.crypto, proposal, by), given);
     return await this.#post(review.id, ballots, options, { seen: survey });
   }

@@ -41,6 +41,7 @@ import type { Lease, LeaseId } from "../base/lease.ts";
 import { checkSurplus, invalidCall, kindOf } from "../base/options.ts";
 import { ownCopy } from "../base/own-copy.ts";
 import { deletedOf, writtenOf } from "../base/results.ts";
+import { refuseNamespace } from "../commands/deletion-bounds.ts";
 import { getEntry, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "../commands/history.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
 import { nowOf } from "../commands/stamps.ts";
@@ -513,6 +514,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    */
   async compact(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
     checkCall("compact", options);
+    refuseNamespace("compact", this.#parts.scope.prefix);
     return this.#parts.commands.write(options, () => ({ type: "compact", revision: numberOf(revision) }), oldestOf);
   }
 
@@ -529,6 +531,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    */
   async raiseRevision(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
     checkCall("raiseRevision", options);
+    refuseNamespace("raiseRevision", this.#parts.scope.prefix);
     return this.#parts.commands.write(
       options,
       () => ({ type: "raiseRevision", revision: numberOf(revision) }),

@@ -113,7 +113,7 @@ export function verifiedReceipt(
   return withRepaired(saved, (text) => {
     const parts = parseReceipt(text);
     const receipt = receiptOf(trust.crypto, checkNote(trust, parts), parts);
-    if (receipt.current || formerView) return receipt;
+    if (receipt.current || formerView === true) return receipt;
     const why =
       "the receipt relies on keys that the cluster has retired, so anyone who kept those keys could have forged it";
     throw refusal("NOT_CURRENT", `${why}; to accept it, pass formerView: true`);

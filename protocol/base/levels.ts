@@ -108,6 +108,8 @@ export const SINCE = {
   datedReads: 12,
   /** A shared lease is revoked only by a command that names its owner. */
   sharedRevocations: 12,
+  /** A shared lease cannot be renewed. */
+  sharedRenewals: 12,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

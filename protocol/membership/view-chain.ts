@@ -184,7 +184,8 @@ export function followLinks(crypto: Crypto, chain: ViewChain, encoded: readonly 
   return reached;
 }
 
-const CHAIN_MAGIC = 0x5156_4331; // "QVC1"
+export const CHAIN_MAGIC_TEXT = "QVC1";
+const CHAIN_MAGIC = 0x5156_4331;
 
 /** Encodes the links, but not the first view. */
 export function encodeChain(chain: ViewChain): Uint8Array {

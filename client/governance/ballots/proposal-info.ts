@@ -81,8 +81,8 @@ export interface PostOptions extends FinishOptions {
 export interface ApproveOptions extends PostOptions {
   /** Accepts the `risks` of the review, such as steps that `kv` does not write. */
   readonly force?: boolean | undefined;
-  /** Called after the review, and before anything is signed. Throw to cancel. */
-  readonly confirm?: ((review: Review) => void | Promise<void>) | undefined;
+  /** Called after the review, and before anything is signed. To cancel, throw, or return false for ABORTED. */
+  readonly confirm?: ((review: Review) => unknown) | undefined;
 }
 
 /** Options of `Governance.propose`. */

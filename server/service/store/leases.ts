@@ -103,6 +103,10 @@ const OF_ANOTHER_PARTY = refused(
 );
 const CHOSEN_BY_ANOTHER = refused("LEASE_NOT_FOUND", LEASE_CHOSEN_TEXT);
 const SHARED_BY_ANOTHER = refused("LEASE_NOT_FOUND", LEASE_SHARED_TEXT);
+const KEEPS_OTHER_KEYS = refused(
+  "REFUSED",
+  "unrelated keys with a TTL share this lease, so it cannot be renewed; write the key again with a TTL instead",
+);
 const HOLDS_OTHER_KEYS = refused(
   "REFUSED",
   "unrelated keys with a TTL share this lease; delete the key instead, or name the lease's owner to delete them all",
@@ -334,6 +338,7 @@ export class Leases {
     };
     const leases = ids.map(find);
     if (leases.some((lease) => lease && !this.#mayUse(lease, sender))) return notYours(sender);
+    if (this.#level() >= SINCE.sharedRenewals && leases.some((lease) => lease?.isShared)) return KEEPS_OTHER_KEYS;
     const seconds = ids.map((id) => {
       // Look the lease up again: ids may repeat, and `move` replaces the object.
       const lease = find(id);

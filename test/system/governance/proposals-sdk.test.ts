@@ -154,6 +154,8 @@ test("a proposal with a star in a prefix is refused, unless the prefix is bytes 
   await expect(owner.propose({ type: "rule", prefix: "log/*", kind: "append" })).rejects.toThrow('mean "log/"');
   await expect(owner.propose({ type: "grant", keys, write: ["app/*"] })).rejects.toThrow('mean "app/"');
   const prefix = new TextEncoder().encode("log/*");
+  const declined = owner.propose({ type: "rule", prefix: "other/", kind: "append" }, { confirm: async () => false });
+  await expect(declined).rejects.toMatchObject({ code: "ABORTED" });
   expect(await owner.propose({ type: "rule", prefix, kind: "append" })).toMatchObject({ state: "done" });
   expect(await owner.propose({ type: "rule", prefix: "log/*", kind: null })).toMatchObject({ state: "done" });
   await expect(owner.propose({ type: "rule", prefix, kind: null })).rejects.toThrow("there is no such rule");

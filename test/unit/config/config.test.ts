@@ -112,7 +112,7 @@ describe("loading a replica's configuration", () => {
     chmodSync(token, 0o600);
     refuses(load, "CONFIG_INVALID", /token.* 16 to 1024/);
     change({ admin: { tokenFile: "nowhere" } });
-    refuses(load, "CONFIG_MISSING", /nowhere/);
+    refuses(load, "CONFIG_MISSING", /^(?!.*nowhere).*admin.tokenFile/);
   });
 
   test("prefers flags to environment variables, and environment variables to the file", () => {

@@ -86,6 +86,13 @@ describe("content in a variable", () => {
   });
 });
 
+test("the SDK refuses a viewFile that holds something else", async () => {
+  for (const viewFile of [cluster, folder.in("c/admin.key")])
+    await expect(connect({ cluster, identity: folder.in("c/client.key"), viewFile })).rejects.toThrow(
+      "holds something else",
+    );
+});
+
 describe("a key in place of a path", () => {
   test.each(Object.entries({ ...FORMS, ...MANGLED, ...BARE }))(
     "the SDK and kv do not repeat it as %s",

@@ -21,7 +21,7 @@ const CASES = [
   ["kv client gr", ["grant"]],
   ["kv lease gr", ["grant"]],
   ["kv watch --from", ["--from-revision"]],
-  ["kv client grant --read-", ["--read-hex"]],
+  ["kv client grant --read-", ["--read-all", "--read-hex"]],
   ["kv get k --cons", ["--consistency"]],
   ["kv --timeout 3s range --consistency l", ["linearizable", "local"]],
   ["kv -o ra", ["raw"]],

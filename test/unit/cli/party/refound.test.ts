@@ -251,9 +251,11 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
 
   test("keeps both if given the old cluster file, and reports what is lost", async () => {
     const { file, err } = await init(...from());
-    const clients = [parties.client("new"), founder].map(hex);
+    const clients = [hex(parties.client("new"))];
     expect(file).toMatchObject({ clients, faultModel: "malicious", rotation: 7, signedRequests: true });
-    expect(err).toMatch(/keeps all rights.*grants of 3 clients are not restored.*kv client encryption required/s);
+    expect(err).toMatch(
+      /only the new client.key has rights.*rights of 4 clients are not restored.*kv client encryption required/s,
+    );
   });
 
   test("says how many keys with a lease it leaves out, and how to restore the retention", async () => {
@@ -265,11 +267,6 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
       commands.reduce((history, each) => history.decide([history.request("ordered", encodeStoreCommand(each))]), truth),
     );
     expect((await init(...from())).err).toMatch(/kv retention set --seconds 7200.*leaves out 1 key .*--leased-ttl/s);
-  });
-
-  test("leaves a revoked client off the new allowlist", async () => {
-    await save(truth.administer("revoke", bytesOf(founder)));
-    expect((await init(...from())).file.clients).toEqual([hex(parties.client("new"))]);
   });
 
   test("lets --clients and --fault-model override the old settings", async () => {

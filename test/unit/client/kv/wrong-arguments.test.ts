@@ -378,6 +378,22 @@ test("an administrator's key cannot become an added client", async () => {
   await expect(adding).rejects.toThrow("an administrator's key");
 });
 
+test("calls that would reach further than they seem to are refused", async () => {
+  const { kv, run, left } = await filled();
+  const calls = [
+    () => kv.namespace("in/").compact(1n),
+    () => kv.namespace("in/").raiseRevision(1_000n),
+    () =>
+      kv
+        .txn()
+        .do(op.deleteRange({ from: "" }))
+        .commit(),
+    () => kv.withCodec(json<number>()).txn().if(compare("a").value(">", 100)).commit(),
+  ];
+  for (const call of calls) expect(await run(call)).toBe("INVALID_ARGUMENT");
+  expect(await left()).toEqual(KEYS);
+});
+
 test("a transaction that is awaited without commit() fails", async () => {
   const { kv } = await filled();
   await expect(Promise.resolve(kv.txn().do(op.delete("a")))).rejects.toThrow("without commit()");

@@ -239,6 +239,7 @@ describe("forged receipts", () => {
       expect(() => verifyReceipt(within, known)).toThrow(
         expect.objectContaining({ detail: { reason: "NOT_CURRENT" } }),
       );
+      expect(() => verifyReceipt(within, { ...known, formerView: "false" as never })).toThrow("formerView: true");
       expect(verifyReceipt(within, { ...known, formerView: true })).toMatchObject({
         current: false,
         view: 0,

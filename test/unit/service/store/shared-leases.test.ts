@@ -58,8 +58,15 @@ test("a shared lease is found again after a restart, and never for another clien
   expect(sharedBy(cluster, "bob", 3_600)).not.toEqual(lease);
 });
 
-test("an ordinary lease with the same end is not shared, nor one that its owner has renewed", () => {
+test("a shared lease cannot be renewed, because unrelated keys would outlive their TTL", () => {
   const cluster = new Shared();
+  const ids = [cluster.lease("alice", 60), sharedBy(cluster, "alice", 60)];
+  expect(cluster.tries("alice", { type: "keepLeases", ids })).toEqual(["REFUSED"]);
+  expect(sharedBy(cluster, "alice", 60)).toEqual(ids[1]);
+});
+
+test("at level 11, an ordinary lease with the same end is not shared, nor one that its owner has renewed", () => {
+  const cluster = new Shared({ level: LEVEL_11 });
   const ordinary = cluster.lease("alice", 60);
   const shared = sharedBy(cluster, "alice", 60);
   expect(shared).not.toEqual(ordinary);
