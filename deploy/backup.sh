@@ -86,6 +86,7 @@ say "saved and verified $folder/$name"
 
 # Only older backups hold lost writes. The note stays, because new writes soon raise the revision again.
 last=$(cat .revision 2>/dev/null) || last=0
+case $last in *[!0-9]*) fail 1 "$folder/.revision is damaged, so nothing is deleted; delete that file" ;; esac
 if [ "$revision" -lt "${last:-0}" ]; then
   echo "the cluster went back from revision $last to $revision before $name" >>WRITES-LOST
   sync WRITES-LOST .

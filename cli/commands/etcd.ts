@@ -2,7 +2,7 @@
  * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access needs a check, because every
  * program that gets in has all rights of its key.
  */
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { Command, Option } from "commander";
 import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
 import { loadEtcd } from "../../apps/etcd/index.ts";
@@ -91,7 +91,7 @@ export function etcdCommand(io: Io): Command {
 }
 
 /** @throws CommandExit (usage) */
-function listenOptions(options: EtcdOptions): ListenOptions {
+export function listenOptions(options: EtcdOptions): ListenOptions {
   const { listen, allowRemote, allowAnyone, passwordFile, tlsCert, tlsKey, tlsClientCa } = options;
   const isGuarded = passwordFile !== undefined || tlsClientCa !== undefined;
   if (allowAnyone && isGuarded)
@@ -105,7 +105,9 @@ function listenOptions(options: EtcdOptions): ListenOptions {
   if (user !== undefined && passwordFile === undefined)
     throw usageError("--user can be used only with --password-file");
   const readUser = passwordFile === undefined ? undefined : () => userOf(user, passwordFile);
-  const plain = { ...listen, user: readUser?.(), readUser };
+  // A pipe delivers the password once.
+  const isOnce = passwordFile !== undefined && statSync(passwordFile, { throwIfNoEntry: false })?.isFile() === false;
+  const plain = { ...listen, user: readUser?.(), readUser: isOnce ? undefined : readUser };
   if (tlsCert === undefined && tlsKey === undefined && tlsClientCa === undefined) return plain;
   if (tlsCert === undefined || tlsKey === undefined) throw usageError("TLS needs both --tls-cert and --tls-key");
   return { ...plain, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };

@@ -1,6 +1,6 @@
 /** `kv id`, `kv client-key` and `kv admin-key`: show the public part of a key file, and create keys. */
 
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { Command } from "commander";
 import { variableFiles } from "../../client/files/variable-files.ts";
 import { systemCause } from "../../platform/system-cause.ts";
@@ -15,7 +15,14 @@ import {
   publicKeysBytes,
 } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { chooseCluster, chooseIdentity, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import {
+  chooseCluster,
+  chooseIdentity,
+  globalsOf,
+  helpTail,
+  refuseEmptyVariable,
+  requireFormat,
+} from "../input/globals.ts";
 import { readInput } from "../input/piped-files.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
@@ -44,6 +51,7 @@ export function idCommand(io: Io): Command {
     .action(async (file: string | undefined, _options: object, command: Command) => {
       const globals = globalsOf(command);
       const path = file ?? globals.identity ?? chooseIdentity(globals, chooseCluster(globals));
+      refuseEmptyVariable(path, "--identity");
       await writeOut(io, idText(globals.output, path, readClientKey(path)));
     });
 }
@@ -128,6 +136,8 @@ function writeNewKey(file: string, text: string): void {
     if (code === undefined) throw error;
     if (code === "EEXIST")
       throw usageError(`${file} already exists; key files are never overwritten, so choose another name`);
+    // An empty file would block the next attempt.
+    if (code === "ENOSPC" || code === "EDQUOT" || code === "EFBIG") rmSync(file, { force: true });
     throw usageError(`cannot write ${file} ${systemCause(error)}`);
   }
 }

@@ -33,6 +33,7 @@ import { writeLines } from "./range.ts";
 const IMPORT_TIMEOUT_MS = 15_000;
 
 interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlags {
+  readonly leasedOnly?: true;
   readonly fromEtcd?: readonly string[];
   readonly prefix?: string;
   readonly format?: ConfigFormat;
@@ -96,6 +97,12 @@ export function importCommand(io: Io): Command {
       "--leased-ttl <time>",
       "import keys that have a lease or TTL with this new TTL, such as 90, 10m or 12h; other keys stay permanent",
       parseTtl,
+    )
+    .addOption(
+      new Option("--leased-only", "import only the keys that have a lease, as after a restore").conflicts([
+        "fromEtcd",
+        "format",
+      ]),
     )
     .addOption(ttlOption("each key of the file").conflicts("fromEtcd"))
     .addOption(keepTtlOption().conflicts("fromEtcd"))
@@ -167,6 +174,7 @@ function leasedKeysOf({ leasedKeys, leasedTtl, fromEtcd }: ImportOptions): Arriv
   return leasedKeys ?? (fromEtcd === undefined ? "skip" : "lease");
 }
 
+const keepsLeased = (options: ImportOptions): boolean => leasedKeysOf(options) !== "skip";
 const isForbidden = (error: unknown): boolean => error instanceof QuorateError && error.code === "NOT_PERMITTED";
 
 /** @throws CommandExit (usage) */
@@ -181,6 +189,8 @@ async function fileCopy(
   if ((etcdCacert ?? etcdCert ?? etcdKey ?? etcdUser) !== undefined) {
     throw usageError("the options that begin with --etcd- need --from-etcd");
   }
+  if (options.leasedOnly && !keepsLeased(options))
+    throw usageError("--leased-only needs --leased-ttl TIME or --leased-keys permanent");
   if (leasedKeys === "lease")
     throw usageError(
       "a file does not contain the TTLs of its leases; use --leased-ttl TIME, or --leased-keys skip or permanent",
@@ -199,8 +209,10 @@ async function fileCopy(
         kv.put(key, value, { ...expiryOf(options), ttl: own?.ttl ?? options.ttl }).catch(async (error: unknown) => {
           // An append rule forbids the rewrite, so an interrupted import could otherwise never be completed.
           const stored =
-            isForbidden(error) && (own?.ttl ?? options.ttl) === undefined && (await kv.get(key).catch(() => null));
-          if (!stored || !sameBytes(stored.value, value)) throw error;
+            isForbidden(error) &&
+            (own?.ttl ?? options.ttl) === undefined &&
+            (await kv.get(key, { timeLeft: true }).catch(() => null));
+          if (!stored || stored.timeLeftMs !== null || !sameBytes(stored.value, value)) throw error;
         }),
       outcome: (...request) => kv.outcome(...request),
     };
@@ -210,7 +222,15 @@ async function fileCopy(
         (error: unknown) => isForbidden(error) || Promise.reject(error),
       );
     return source(
-      { deletesHistory, mayHaveValue, onEtcdRevision, note, omit, allowEmptyValues: options.allowEmptyValues },
+      {
+        deletesHistory,
+        mayHaveValue,
+        onEtcdRevision,
+        note,
+        omit,
+        allowEmptyValues: options.allowEmptyValues,
+        keepsLeased: keepsLeased(options),
+      },
       (groups) =>
         importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
@@ -220,14 +240,18 @@ async function fileCopy(
 /** @throws CommandExit (usage) */
 async function openInput(
   file: string,
-  { format, prefix, formerView, allowIncomplete, allowEmptyValues }: ImportOptions,
+  options: ImportOptions,
   { globals, io }: { globals: Globals; io: Io },
 ): Promise<Source> {
+  const { format, prefix, formerView } = options;
   if (format === undefined) {
     if (prefix !== undefined)
       throw usageError("--prefix needs --from-etcd, or --format json, yaml or env for a configuration file");
     const { openSource } = await import("../import/sources.ts");
-    return await openSource(io, globals, file, { formerView, check: { allowIncomplete, allowEmptyValues } });
+    return await openSource(io, globals, file, {
+      formerView,
+      check: { ...options, keepsLeased: keepsLeased(options) },
+    });
   }
   const { openConfig } = await import("../import/config-files.ts");
   return await openConfig(io, file, { format, prefix: argumentBytes(prefix ?? "") });

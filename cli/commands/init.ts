@@ -184,9 +184,9 @@ export function initCommand(io: Io): Command {
           "replica.key and data into DIR/replica-N. For several hosts, copy cluster.json and one replica-N directory to each.\n" +
           "--from-snapshot verifies the file and copies it into every data directory. Each kv-server verifies its copy again at its first\n" +
           "start. Keys, values and revisions are preserved; the store's revision jumps ahead; clients open new sessions. With\n" +
-          "--cluster (or $KV_CLUSTER) the snapshot must belong to that cluster, whose clients with all rights keep them.\n" +
+          "--cluster (or $KV_CLUSTER) the snapshot must belong to that cluster.\n" +
           "With --any-cluster the command trusts the cluster file inside the snapshot, so compare the cluster id that it\n" +
-          "prints. The fault model, signed requests, f and the client limit are inherited; grants are not.\n" +
+          "prints. The fault model, signed requests, f and the client limit are inherited; clients' rights are not.\n" +
           "Parties that do not trust each other use kv party instead.\n" +
           "--join writes DIR/join.json (public), node.yaml, replica.key and data. Run it on the host of the new replica, start kv-server\n" +
           "there, and give join.json to an administrator. --base-port is then this replica's client port. The command rejects ids that\n" +

@@ -1,6 +1,5 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
-import { existsSync } from "node:fs";
 import { Command, Option } from "commander";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import type { KeyName } from "../../client/governance/review/standard-steps.ts";
@@ -293,7 +292,7 @@ function setAdministratorsCommand(io: Io): Command {
       return submit(io, command, (view) => {
         // Any 64 digits pass as a key, also a client's id or a key with a typo.
         const isKnown = (key: Uint8Array): boolean => view.administrators.some((each) => sameBytes(each, key));
-        const sure = keys.filter((key, at) => isKnown(key) || existsSync(words[at] ?? "")).length;
+        const sure = keys.filter((key, at) => isKnown(key) || !/^\s*[0-9a-f]{64}\s*$/i.test(words[at] ?? "")).length;
         const needed = threshold ?? view.administratorThreshold;
         if (!force && sure < needed && needed <= keys.length) throw usageError(LOCKOUT);
         return { type: "administrators", keys, threshold, names };

@@ -42,6 +42,8 @@ export interface FileEvents {
   readonly omit: (text: string) => void;
   /** Accept a response of etcd whose values are all empty. */
   readonly allowEmptyValues?: boolean | undefined;
+  /** True if records with a lease are imported too. */
+  readonly keepsLeased?: boolean | undefined;
   /** Called at the end of a file of JSON lines, instead of `omit`. */
   readonly onExtent?: (extent: Extent) => void;
   /** Called if the source is proven to have all keys of the cluster. */
@@ -56,7 +58,8 @@ export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
 
 const HEAD_BYTES = 64;
 const DAMAGED = "the file is truncated, or the JSON around its records is invalid";
-const OUTDATED = "this change has a lease, but an earlier one of its key has none; keep only the one to import";
+const OUTDATED =
+  "this change has a lease, but an earlier one of its key has none; keep only one of them, or import with --leased-ttl TIME";
 const ETCD_SNAPSHOT = { at: 16, magic: "\xed\xda\x0c\xed" };
 const ETCD_SNAPSHOT_ADVICE =
   "this is an etcd snapshot, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
@@ -135,7 +138,10 @@ function placed(error: unknown, place: string): unknown {
   return error instanceof LineError ? new LineError(`${place}: ${error.message}`) : error;
 }
 
-async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): AsyncGenerator<RecordGroup> {
+async function* lineRecords(
+  file: ImportFile,
+  { omit, onExtent, keepsLeased }: FileEvents,
+): AsyncGenerator<RecordGroup> {
   const extent = new Extent();
   let number = 0;
   let head: readonly Uint8Array[] = [];
@@ -155,8 +161,8 @@ async function* lineRecords(file: ImportFile, { omit, onExtent }: FileEvents): A
         if (record === null || isOlder(record, last)) return null;
         extent.addRecord(record);
         if (record.isDeletion) throw new LineError("a deletion is not a record; remove the line, and use kv delete");
-        if (record.revision !== undefined) {
-          // An import skips a key with a lease by default, which would leave its outdated value.
+        if (record.revision !== undefined && !keepsLeased) {
+          // Skipping only the change with the lease would leave an outdated value.
           if (record.lease !== undefined && permanent.has(latin1(record.key))) throw new LineError(OUTDATED);
           if (record.lease === undefined) permanent.add(latin1(record.key));
         }

@@ -32,7 +32,7 @@ interface SourceOptions {
   /** Accept a snapshot that only replaced keys have signed. */
   readonly formerView?: boolean | undefined;
   /** If given, a regular file is checked to its end first, and accepted as these options say. */
-  readonly check?: Acceptance;
+  readonly check?: Acceptance & Pick<FileEvents, "keepsLeased">;
 }
 
 /**
@@ -59,10 +59,15 @@ export async function openSource(
 }
 
 /** Reads a regular file twice. @throws CommandExit (usage) if it is damaged or incomplete */
-async function openChecked(file: string, reader: Reader, acceptance: Acceptance): Promise<Source> {
+async function openChecked(
+  file: string,
+  reader: Reader,
+  acceptance: NonNullable<SourceOptions["check"]>,
+): Promise<Source> {
   let etcdRevision = 0;
   const check: FileEvents = {
     allowEmptyValues: acceptance.allowEmptyValues,
+    keepsLeased: acceptance.keepsLeased,
     note() {},
     onEtcdRevision(revision) {
       etcdRevision = Math.max(etcdRevision, revision);

@@ -133,7 +133,7 @@ export function takeFileContents(program: Command, { env }: Pick<Io, "env">, war
 }
 
 /** @throws CommandExit (usage) */
-function refuseEmptyVariable(path: string, flag: string): void {
+export function refuseEmptyVariable(path: string, flag: string): void {
   if (!path.startsWith("$KV_") || !path.endsWith(EMPTY)) return;
   throw usageError(`${path.slice(1, -EMPTY.length)} is empty; set it, specify ${flag}, or unset it to use the default`);
 }

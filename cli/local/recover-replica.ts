@@ -13,6 +13,7 @@ import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
+import { refuseForeignFiles } from "../../server/process/data-place.ts";
 import { holdsOtherCluster } from "../../server/process/founded-with.ts";
 import { listenAt, ownHost } from "../../server/process/listen-at.ts";
 import { followViews } from "../cluster/follow.ts";
@@ -63,6 +64,7 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
     const start = startCommand(io, file ?? "");
     throw usageError(`${config.dataDir} contains no data; start the replica, and it will fetch everything: ${start}`);
   }
+  refuseForeignFiles(config.dataDir);
   const shortage = await shortageWithout(config, chain);
   if (shortage && !options.force)
     throw new CommandExit(EXIT.UNAVAILABLE, `${shortage.text}; ${shortage.remedy}, or add --force`);

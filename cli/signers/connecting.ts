@@ -17,7 +17,7 @@ import { partyOf } from "../../protocol/governance/names.ts";
 import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import type { Globals } from "../input/globals.ts";
+import { type Globals, refuseEmptyVariable } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 
 export const NO_READER = "NO_READER";
@@ -33,8 +33,11 @@ export interface Caller {
   readonly cluster: ClusterChoice;
 }
 
-const clientPath = ({ globals, cluster }: Caller): string =>
-  globals.identity ?? join(dirname(cluster.path), "client.key");
+function clientPath({ globals, cluster }: Caller): string {
+  const path = globals.identity ?? join(dirname(cluster.path), "client.key");
+  refuseEmptyVariable(path, "--identity");
+  return path;
+}
 
 function noReader(caller: Caller, code: ErrorCode, why: string): QuorateError {
   const todo = `with --identity, specify your replica.key, or a client key that may read everything; otherwise ${DETOUR}`;

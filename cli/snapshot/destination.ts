@@ -18,8 +18,8 @@ export type Destination =
   | { readonly type: "pipe"; readonly path: string }
   | { readonly type: "stdout" };
 
-/** Paths under /dev and /proc are written in place, not replaced. */
-const SYSTEM_FOLDERS = /^\/(?:dev|proc)\//;
+/** Open descriptors are written in place, not replaced. */
+const SYSTEM_FOLDERS = /^\/(?:dev\/(?:fd\/|std)|proc\/\w+\/fd\/)/;
 
 /** Checked before the snapshot is fetched, which may take long. @throws CommandExit (usage) */
 export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Destination {
@@ -47,7 +47,7 @@ const HEAD_BYTES = 4_096;
 
 /** Only an empty file or a snapshot of the same cluster may be replaced. @throws CommandExit (usage) */
 export function refuseOtherFile(to: Destination, clusterId: string): void {
-  if (to.type !== "file" || !statOf(to.path)?.size) return;
+  if (to.type === "stdout" || !statOf(to.path)?.isFile() || !statOf(to.path)?.size) return;
   const head = readLimited(to.path, HEAD_BYTES).toString("latin1");
   const isSnapshot = head.startsWith(SNAPSHOT_MAGIC);
   const [, owner = clusterId] = /"clusterId": *"(\w+)"/.exec(head) ?? [];

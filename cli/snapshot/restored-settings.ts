@@ -3,6 +3,7 @@
  * the user must give it up by name. No client inherits rights, because its key may have been revoked after the backup.
  */
 
+import { HISTORY_BYTES, HISTORY_CHANGES, HISTORY_SECONDS } from "../../protocol/base/limits.ts";
 import { rotationOf } from "../../protocol/membership/cluster.ts";
 import { type FaultModel, type Mode, replicasFor } from "../../protocol/ordering/view.ts";
 import { exceedsDefaultRetention, type Protection } from "../input/protections.ts";
@@ -59,13 +60,13 @@ export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored 
   if (contents.settings.clientsMustEncrypt)
     lines.push("clients need not encrypt until you run: kv client encryption required");
   const { history } = contents.settings;
-  if (exceedsDefaultRetention(history)) {
+  if (history.seconds !== HISTORY_SECONDS || history.changes !== HISTORY_CHANGES || history.bytes !== HISTORY_BYTES) {
     const limits = `--seconds ${history.seconds} --changes ${history.changes} --bytes ${history.bytes}`;
     lines.push(`the default retention applies until you run: kv retention set ${limits}`);
   }
   if (summary.leased > 0) {
     const todo =
-      "before clients write, add them with: kv snapshot dump FILE --cluster OLD | kv import - --leased-ttl TIME";
+      "before clients write, add them with: kv snapshot dump FILE --cluster OLD | kv import - --leased-only --leased-ttl TIME";
     lines.push(`the restore leaves out ${counted(summary.leased, "key")} with a TTL or lease; ${todo}`);
   }
   return { options, lines };

@@ -49,7 +49,10 @@ export function findDropped(given: unknown, kept: unknown): PropertyKey[] | null
 
 /** True if the JSON text has an integer that `JSON.parse` rounds, such as an id of 64 bits. */
 export function hasRoundedInteger(text: string): boolean {
-  return /\d{16}/.test(text) && numbersIn(text).some((token) => /^-?\d{16,}$/.test(token) && isRounded(token));
+  return (
+    /(?<![\d.])(?:\d{17}|9\d{15})/.test(text) &&
+    numbersIn(text).some((token) => /^-?\d{16,}$/.test(token) && isRounded(token))
+  );
 }
 
 /** Also for a decimal number, which is usually read as an approximation, but must not be written back as one. */

@@ -1,11 +1,15 @@
 /** Copies an argument that is encoded only later, so that a caller may reuse its buffers and objects. */
 import { isBytes } from "../../protocol/base/bytes.ts";
 
-/** Copies bytes, arrays and plain objects. An instance of a class stays as it is, because only its codec knows it. */
+/**
+ * Copies bytes, arrays and plain objects. An instance of a class, or an object with its own JSON form, stays as it is,
+ * because only its codec knows it.
+ */
 export function ownCopy<T>(value: T, copies?: Map<object, unknown>): T {
   if (typeof value !== "object" || value === null) return value;
   if (isBytes(value)) return Uint8Array.prototype.slice.call(value) as T;
-  if (value.constructor !== Array && value.constructor !== Object) return value;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if ((prototype !== Array.prototype && prototype !== Object.prototype) || "toJSON" in value) return value;
   const seen = copies ?? new Map<object, unknown>();
   if (seen.has(value)) return seen.get(value) as T;
   const copy = (Array.isArray(value) ? value.slice() : { ...value }) as Record<string, unknown>;

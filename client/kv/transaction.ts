@@ -254,11 +254,8 @@ export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Compa
   const compared = { ...rangeOf(scope, condition), target, relation, number: 0, bytes: EMPTY };
   switch (condition.target) {
     case "value":
-      if (!condition.relation.endsWith("=") && scope.codec.name === "json" && typeof condition.operand !== "string")
-        throw invalidCall(
-          "compare",
-          "orders values as bytes, so 9 is above 100; compare them in kv.transact() instead",
-        );
+      if (!condition.relation.endsWith("=") && scope.codec.name === "json")
+        throw invalidCall("compare", "orders JSON as bytes, so 9 is above 100; compare them in kv.transact() instead");
       // An operand is not stored, so it need not be readable.
       return { ...compared, bytes: valueBytes(scope.codec.encode(condition.operand)) };
     case "lease":

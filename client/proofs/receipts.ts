@@ -110,6 +110,7 @@ function lacksItsKey(one: Key | Bounds): boolean {
     return false;
   const { prefix, from, to } = one as Bounds;
   if (prefix !== undefined) return false;
+  if (from?.length === 0 && to === undefined) return true;
   return (from ?? to) === undefined || ("from" in one && from === undefined) || ("to" in one && to === undefined);
 }
 

@@ -1,6 +1,6 @@
 /** `ServiceProxy` sends opaque commands to a replicated service (docs/guides/own-service.md). `Kv` is built on it. */
 
-import { hex } from "../../protocol/base/bytes.ts";
+import { hex, isBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -8,7 +8,7 @@ import { decodeResults } from "../../protocol/store/commands.ts";
 import { deadlineOf, timeoutOf } from "../base/arguments.ts";
 import type { RequestId } from "../base/errors.ts";
 import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts";
-import { CALL, checkOptions } from "../base/options.ts";
+import { CALL, checkOptions, invalidCall, kindOf } from "../base/options.ts";
 import type { QuorumListener, QuorumNews } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
@@ -143,8 +143,8 @@ export class ServiceProxy implements AsyncDisposable {
    *   command was not sent)
    */
   async invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
-    checkInvocation("invokeOrdered", options, ORDERED);
-    return this.#submit(command, () => this.#ordered(options, { everybody: true }));
+    const bytes = checkedCommand("invokeOrdered", command, options, ORDERED);
+    return this.#submit(bytes, () => this.#ordered(options, { everybody: true }));
   }
 
   /**
@@ -153,8 +153,8 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws the errors of `invokeOrdered`
    */
   async invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
-    checkInvocation("invokeOrderedHashed", options, ORDERED);
-    return this.#submit(command, () => this.#ordered(options, { everybody: false }));
+    const bytes = checkedCommand("invokeOrderedHashed", command, options, ORDERED);
+    return this.#submit(bytes, () => this.#ordered(options, { everybody: false }));
   }
 
   /**
@@ -165,8 +165,8 @@ export class ServiceProxy implements AsyncDisposable {
    * CLOSED
    */
   async invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
-    checkInvocation("invokeUnordered", options, UNORDERED);
-    return this.#submit(command, () => this.#unordered(options, { everybody: true }));
+    const bytes = checkedCommand("invokeUnordered", command, options, UNORDERED);
+    return this.#submit(bytes, () => this.#unordered(options, { everybody: true }));
   }
 
   /**
@@ -174,8 +174,8 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws the errors of `invokeUnordered`
    */
   async invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
-    checkInvocation("invokeUnorderedHashed", options, UNORDERED);
-    return this.#submit(command, () => this.#unordered(options, { everybody: false }));
+    const bytes = checkedCommand("invokeUnorderedHashed", command, options, UNORDERED);
+    return this.#submit(bytes, () => this.#unordered(options, { everybody: false }));
   }
 
   /**
@@ -183,10 +183,10 @@ export class ServiceProxy implements AsyncDisposable {
    * command.
    */
   invokeOrderedAsync(command: Uint8Array, options: OrderedOptions & { hashed?: boolean } = {}): OrderedInvocation {
-    checkInvocation("invokeOrderedAsync", options, { ...ORDERED, hashed: true });
+    const bytes = checkedCommand("invokeOrderedAsync", command, options, { ...ORDERED, hashed: true });
     const everybody = options.hashed !== true;
     const invocation = this.#invocation(options, async (signal) =>
-      this.#session.submit(command, this.#ordered({ ...options, signal }, { everybody })),
+      this.#session.submit(bytes, this.#ordered({ ...options, signal }, { everybody })),
     );
     return { ...invocation, outcome: (asking) => this.#outcomeOf(invocation.result, asking) };
   }
@@ -196,10 +196,10 @@ export class ServiceProxy implements AsyncDisposable {
    * command.
    */
   invokeUnorderedAsync(command: Uint8Array, options: UnorderedOptions & { hashed?: boolean } = {}): Invocation {
-    checkInvocation("invokeUnorderedAsync", options, { ...UNORDERED, hashed: true });
+    const bytes = checkedCommand("invokeUnorderedAsync", command, options, { ...UNORDERED, hashed: true });
     const everybody = options.hashed !== true;
     return this.#invocation(options, (signal) =>
-      this.#submit(command, () => this.#unordered({ ...options, signal }, { everybody })),
+      this.#submit(bytes, () => this.#unordered({ ...options, signal }, { everybody })),
     );
   }
 
@@ -348,7 +348,12 @@ const ORDERED = { ...CALL, onReply: true, deadlineMs: true };
 const UNORDERED = { ...CALL, onReply: true, consistency: true, ordered: true, crowdedOut: true, immutable: true };
 
 /** Skips the commands of `Kv`, which have an internal option: their callers' options are already checked. */
-function checkInvocation(call: string, options: InvokeOptions, known: object): void {
+function checkedCommand(call: string, command: Uint8Array, options: InvokeOptions, known: object): Uint8Array {
   const isOwn = typeof options === "object" && options !== null && "tally" in options;
-  if (!isOwn) checkOptions<object>(call, options, known);
+  if (isOwn) return command;
+  checkOptions<object>(call, options, known);
+  if (!isBytes(command))
+    throw invalidCall(call, `expects a Uint8Array, not ${kindOf(command)}; encode the command first`);
+  // The command is sent later, when the caller may have reused its buffer.
+  return new Uint8Array(command);
 }

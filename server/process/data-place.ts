@@ -34,7 +34,7 @@ export function refuseUnusable(dataDir: string, access: Access = accessSync): vo
 }
 
 /** A replica deletes or moves what it finds under its stores' names, so something must show that they are its own. */
-function refuseForeignFiles(dataDir: string): void {
+export function refuseForeignFiles(dataDir: string): void {
   if (existsSync(join(dataDir, COPY))) return;
   const places = ["journal", "state", "staging", "removed"].map((store) => join(dataDir, store));
   const namesIn = (place: string): string[] =>

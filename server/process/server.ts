@@ -24,6 +24,7 @@ import { listenAt } from "./listen-at.ts";
 import { OwnPorts } from "./own-ports.ts";
 import { openProcessParts } from "./process-parts.ts";
 import { createHost, type ServerParts } from "./real-host.ts";
+import { markService, refuseOtherService } from "./service-mark.ts";
 
 /** How long a clean stop waits for pending requests. */
 const DRAIN_MS = 1_000;
@@ -69,10 +70,12 @@ export async function startServer(
   requireDurablePlatform(cluster.view.members);
   const charter = readCharter(serverCrypto, config);
   const hasSnapshot = isChartered(cluster) ? charter && "snapshot" in charter : cluster.origin;
-  if (hasSnapshot && application.service !== kvService) {
+  const kind = application.service === kvService ? "store" : "custom";
+  if (hasSnapshot && kind !== "store") {
     const why = "only the key-value store can start from a snapshot; create the cluster without --from-snapshot";
     throw new QuorateError("CONFIG_INVALID", why);
   }
+  await refuseOtherService(config.dataDir, kind);
   const failed = withResolver<unknown>();
   const retired = withResolver<number>();
   // The client port opens before the routes exist.
@@ -110,6 +113,7 @@ export async function startServer(
   };
   try {
     await host.start();
+    await markService(config.dataDir, kind);
     requireDurablePlatform(host.views.chain.newest.members);
     const { health, answering } = createAdminRoutes(config, shared, host, monitor);
     routes = answering;

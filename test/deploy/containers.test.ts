@@ -23,7 +23,7 @@ test("the container image runs a replica configured by environment variables, is
   const mounts = image.volumes.map((place) => newVolume(image, place, temporaryFolder()));
   const network = newNetwork();
   const files = { QUORATE_CLUSTER: "c/cluster.json", QUORATE_KEY_FILE: "c/replica-1/replica.key" };
-  const env = { ...files, QUORATE_REPLICA: "1", QUORATE_DATA_DIR: "c/replica-1/data", QUORATE_WORKER: "2" };
+  const env = { ...files, QUORATE_REPLICA: "1", QUORATE_DATA_DIR: "c/replica-1/data", QUORATE_COLOR: "2" };
   const run = (...command: string[]) => start({ command, mounts, network, env }).ended();
   expect(await run("id", "-u")).toMatchObject({ stdout: "10001\n" });
   expect((await run("touch", "/tmp/x")).stderr).toContain("Read-only file system");
@@ -39,7 +39,7 @@ test("the container image runs a replica configured by environment variables, is
   });
   expect((await fetch(`http://${network.address}:7012/metrics`)).ok).toBe(false);
   expect(await replica.stop(30_000)).toEqual(STOPPED);
-  expect(replica.program.stderr).toContain("did you mean QUORATE_WORKERS?");
+  expect(replica.program.stderr).toContain("QUORATE_COLOR");
   expect(replica.program.stderr).not.toContain("uWebSockets.js is not available");
   expect(await run("kv", "recover", "--replica", "1", "--yes", "--force")).toMatchObject({
     code: 0,

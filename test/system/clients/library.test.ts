@@ -3,7 +3,7 @@
  * `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers
  * (docs/guides/own-service.md).
  */
-import { rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { measureOrdering } from "../../../apps/console/page/probe.ts";
@@ -24,6 +24,7 @@ import {
   type ReplyToSend,
   type ServerConfig,
 } from "../../../server/index.ts";
+import { kvService } from "../../../server/service/kv-service.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { SOAK, variants } from "../../support/soak.ts";
@@ -216,4 +217,12 @@ test("commands that look at a cluster send nothing to its own service", async ()
   for (const call of calls) expect(call).not.toHaveBeenCalled();
   await add(proxy, "+1");
   expect(calls[0]).toHaveBeenCalled();
+});
+
+test("kv-server does not start on the data of another service, and leaves it alone", async () => {
+  const { directory, replicas } = await started(() => ({}), [0]);
+  await replicas[0]?.stop();
+  const config = configOf(directory, 0);
+  await expect(Replica.start({ config, service: kvService, logger: SILENT })).rejects.toThrow("your own service");
+  expect(existsSync(join(config.dataDir, "aside"))).toBe(false);
 });

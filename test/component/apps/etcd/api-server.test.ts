@@ -1,6 +1,6 @@
 // Tier: component
 /** Who may connect to the etcd API (docs/guides/etcd-api.md), on real sockets over fake replicas. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";
@@ -12,6 +12,7 @@ import { type TlsFiles, tlsServer } from "../../../../apps/etcd/certificates.ts"
 import { status } from "../../../../apps/etcd/errors.ts";
 import { frameOf } from "../../../../apps/etcd/grpc-frames.ts";
 import type { User } from "../../../../apps/etcd/login.ts";
+import { listenOptions } from "../../../../cli/commands/etcd.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { temporaryFolder } from "../../../support/cluster.ts";
@@ -117,4 +118,12 @@ test.for([
   writeFileSync(file, `${" ".repeat(20)}\n`, { mode: 0o600 });
   const { code, err } = await run(["etcd", ...options.replace("FILE", file).split(" ")]);
   expect([code, err]).toEqual([2, expect.stringMatching(why)]);
+});
+
+test("a password from a pipe is read only once", () => {
+  const passwordFile = join(temporaryFolder(), "password");
+  execFileSync("mkfifo", ["-m", "600", passwordFile]);
+  spawn("sh", ["-c", 'echo 0123456789abcdef > "$0"', passwordFile], { stdio: "ignore" });
+  const { user, readUser } = listenOptions({ listen: { host, port: 0 }, passwordFile });
+  expect([user?.password, readUser]).toEqual(["0123456789abcdef", undefined]);
 });

@@ -81,6 +81,15 @@ test("kv recover moves a replica's journal and state to a new folder on each run
   expect((await recover("--yes")).err).toMatch(/contains no data; start the replica, and it will fetch everything: /);
 });
 
+test("kv recover leaves folders alone that no replica wrote", async () => {
+  for (const store of ["journal", "state"]) for (const name of ["CURRENT", "LOCK"]) rmSync(data(`${store}/${name}`));
+  writeFileSync(data("state/notes.txt"), "mine");
+  expect(await recover("--yes", "--force")).toMatchObject({
+    code: 2,
+    err: expect.stringContaining("no replica wrote"),
+  });
+});
+
 test("kv recover says that a linked journal leaves its disk, and where the old one stays", async () => {
   await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
   renameSync(data("journal"), folder.in("fast"));

@@ -87,6 +87,14 @@ test("kv import lets no outdated value win in silence", async () => {
   expect(await listed()).toBe("a\tnew\n");
 });
 
+test("kv import --leased-only leaves the permanent keys alone", async () => {
+  const { kv, listed } = newCluster();
+  const lines = '{"key":"a","value":"1"}\n{"key":"b","value":"2","lease":"0000000000000001"}\n';
+  expect((await kv("import - --leased-only", lines)).code).toBe(2);
+  expect((await kv("import - --leased-only --leased-ttl 1h", lines)).code).toBe(0);
+  expect(await listed()).toBe("b\t2\n");
+});
+
 test("a YAML export escapes the characters that other parsers refuse or change", async () => {
   const { kv } = newCluster();
   await kv("import -", `${JSON.stringify({ key: "a\x85", value: "\x7f\x80\u2028" })}\n`);

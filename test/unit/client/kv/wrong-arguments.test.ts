@@ -7,6 +7,7 @@ import { jointStep } from "../../../../client/governance/joint-steps.ts";
 import { compare, json, type Kv, op } from "../../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { crypto } from "../fake-replicas.ts";
 import { awaitResult, outcomeOf } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
@@ -382,6 +383,7 @@ test("calls that would reach further than they seem to are refused", async () =>
   const { kv, run, left } = await filled();
   const calls = [
     () => kv.namespace("in/").compact(1n),
+    () => kv.receipt({ from: "" }),
     () => kv.namespace("in/").raiseRevision(1_000n),
     () =>
       kv
@@ -392,6 +394,29 @@ test("calls that would reach further than they seem to are refused", async () =>
   ];
   for (const call of calls) expect(await run(call)).toBe("INVALID_ARGUMENT");
   expect(await left()).toEqual(KEYS);
+});
+
+test("a service's command must be bytes, and is sent as it was given", async () => {
+  const { clock, kv, run } = await filled();
+  for (const command of ["+5", [300], new Uint16Array(1), new ArrayBuffer(1)])
+    expect(await run(() => kv.service.invokeOrdered(command as never))).toBe("INVALID_ARGUMENT");
+  const command = encodeStoreCommand({
+    type: "put",
+    key: Uint8Array.of(97),
+    value: Uint8Array.of(121),
+    ifRevision: null,
+  });
+  const sent = kv.service.invokeOrdered(command);
+  command.fill(0);
+  await awaitResult(clock, sent, 100);
+  expect((await awaitResult(clock, kv.get("a"), 100))?.value).toBe("y");
+});
+
+test("op.put stores a value in its own JSON form", async () => {
+  const { clock, kv } = await filled();
+  const user = Object.defineProperty({ password: "secret" }, "toJSON", { value: () => ({}) });
+  await awaitResult(clock, kv.withCodec(json<object>()).txn().do(op.put("a", user)).commit(), 100);
+  expect((await awaitResult(clock, kv.get("a"), 100))?.value).toBe("{}");
 });
 
 test("a transaction that is awaited without commit() fails", async () => {
