@@ -1,4 +1,5 @@
 /** Reads entries with their leases, which the SDK's entries omit. */
+import { setTimeout as pause } from "node:timers/promises";
 import type { ScanOptions } from "../../client/base/kv-types.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -44,10 +45,25 @@ export async function* entriesWithLeases(
   } while (continuation !== undefined);
 }
 
+const CONNECTING_MS_MAX = 2_000;
+
+/** A local read needs only one connection, so the others may still be opening. */
+async function connectedReplicas(kv: BytesKv): Promise<number> {
+  const untilMs = performance.now() + CONNECTING_MS_MAX;
+  while (performance.now() < untilMs && kv.replicas().some(({ connected, fault }) => !connected && !fault))
+    await pause(20);
+  return kv.replicas().filter(({ connected }) => connected).length;
+}
+
 /** Undefined below level 2, where the store has neither history nor leases. */
 async function newestRevision(kv: BytesKv, options: Selection): Promise<bigint | undefined> {
   const first = { ...options, limit: 1, keysOnly: true } as const;
-  const { revision } = await kv.page(first);
+  let { revision } = await kv.page(first);
+  // Local reads take turns among the replicas, and a survivor that lags would drop acknowledged writes from a rescue.
+  for (let left = options.consistency === "local" ? await connectedReplicas(kv) : 0; left > 0; left--) {
+    const other = await kv.page(first);
+    if (other.revision > revision) revision = other.revision;
+  }
   try {
     if (revision > 0n) await kv.page({ ...first, revision });
     return revision;

@@ -52,6 +52,7 @@ const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 
 interface InitCommandOptions extends InitOptions {
   readonly unproven?: true;
+  readonly stale?: true;
   readonly without?: readonly Protection[];
   readonly formerView?: true;
   readonly anyCluster?: true;
@@ -152,6 +153,7 @@ export function initCommand(io: Io): Command {
     )
     .option("--signed-requests", "require clients to sign every request")
     .option("--from-snapshot <file>", "restore the data from a file written by kv snapshot save or salvage")
+    .option("--stale", "with --from-snapshot: accept a *.unconfirmed file, which may lack acknowledged writes")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
     .addOption(withoutOption())
     .option(
@@ -312,8 +314,6 @@ async function restoreCluster(
   const kind = standing === "unproven" ? "an unproven" : "a valid";
   writeErr(io, `kv: ${file} is ${kind} snapshot of cluster id ${clusterFile.clusterId} at instance ${instance}\n`);
   writeErr(io, warningsText(file, old.summary, old.known));
-  if (file.endsWith(".unconfirmed"))
-    writeErr(io, `kv: warning: no quorum confirmed that ${file} is recent, so acknowledged writes may be missing\n`);
   const given = <K extends "clients" | "faultModel">(name: K): InitOptions[K] | undefined =>
     command.getOptionValueSource(name) === "cli" ? options[name] : undefined;
   const { mode, replicas, rotation, without } = options;

@@ -70,6 +70,7 @@ export function foundCommand(io: Io): Command {
       "with --keep: drop this client's rights; may be repeated",
       (id, earlier: readonly string[] = []) => [...earlier, id.toLowerCase()],
     )
+    .option("--stale", "with --from-snapshot: accept a *.unconfirmed file, which may lack acknowledged writes")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
     .option(
       "--former-view",

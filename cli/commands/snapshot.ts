@@ -8,7 +8,7 @@ import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { chooseCluster, chooseIdentity, globalsOf, helpTail, namedCluster, requireFormat } from "../input/globals.ts";
 import { anyClusterOption, trustedCluster } from "../input/trust.ts";
-import { deliver, destinationAt, refuseOtherFile } from "../snapshot/destination.ts";
+import { deliver, destinationAt, refuseOlderState, refuseOtherFile } from "../snapshot/destination.ts";
 import { DOUBTS, keepDoubted } from "../snapshot/doubted.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -86,7 +86,10 @@ function saveCommand(io: Io): Command {
         });
         line.erase();
         const { summary, doubt } = saved;
-        if (doubt === null || (doubt === "unconfirmed" && options.stale)) return saved;
+        if (doubt === null || (doubt === "unconfirmed" && options.stale)) {
+          await refuseOlderState(destination, summary.instance);
+          return saved;
+        }
         const kept = await keepDoubted(file, destination, summary);
         if (kept !== null && format === "json") await writeOut(io, jsonOf(kept, saved));
         const where =

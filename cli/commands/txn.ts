@@ -10,7 +10,7 @@ import { settledWrite } from "../cluster/settled-write.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { LINE_BYTES_MAX, LineError } from "../input/jsonl.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
-import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeErr, writeOut } from "../terminal/io.ts";
 import { txnFrom } from "../txn/parts.ts";
 import { type Committed, committedText, isCutOff } from "../txn/results.ts";
@@ -19,6 +19,9 @@ import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } fro
 
 const OPEN_DELETION =
   "the last line is a delete without a line end, and would delete other keys if the input was cut short; end it with a line end";
+
+const UNREAD_DELETION =
+  "nothing was changed, because a range would be cut off, and the deletion would not; use a narrower prefix, or kv export first";
 
 const CUT_OFF =
   "the transaction was executed, but a range or count is cut off at its limits; for all keys, use kv range or kv count with";
@@ -124,7 +127,16 @@ function jsonIn(text: string): unknown {
   return JSON.parse(text);
 }
 
+/** A transaction that drains a prefix would also delete the keys that its range has no room for. @throws CommandExit */
+async function refuseUnreadDeletion(kv: BytesKv, operations: NestedTxn<Uint8Array>["success"]): Promise<void> {
+  const ranges = operations.filter(({ type }) => type === "page");
+  if (ranges.length === 0 || !operations.some(({ type }) => type === "deleteRange")) return;
+  const reading = kv.txn().do(...ranges);
+  if (isCutOff(reading, await reading.commit())) throw new CommandExit(EXIT.REFUSED, UNREAD_DELETION);
+}
+
 async function commit(kv: BytesKv, { conditions, success, failure }: NestedTxn<Uint8Array>): Promise<Committed> {
+  await refuseUnreadDeletion(kv, [...success, ...failure]);
   const txn = kv
     .txn()
     .if(...conditions)

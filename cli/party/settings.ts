@@ -30,6 +30,7 @@ export interface FoundOptions {
   readonly fromSnapshot?: string;
   readonly keep?: true;
   readonly unproven?: true;
+  readonly stale?: true;
   readonly formerView?: true;
   readonly dropClient?: readonly string[];
   readonly mirrored?: readonly string[];

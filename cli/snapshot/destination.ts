@@ -5,11 +5,13 @@ import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
 import { readLimited } from "../../platform/read-limited.ts";
+import { decode } from "../../protocol/base/codec.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
+import { imageHeaderSchema } from "../../protocol/ordering/messages.ts";
+import { SNAPSHOT_MAGIC, SnapshotReader } from "../../server/snapshot/file.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { inTmpdir } from "../local/scratch-space.ts";
-import { usageError } from "../terminal/exit.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
 export type Destination =
@@ -54,6 +56,26 @@ export function refuseOtherFile(to: Destination, clusterId: string): void {
   if (isSnapshot && owner === clusterId) return;
   const what = isSnapshot ? "is a snapshot of another cluster" : "is not a snapshot";
   throw usageError(`${to.path} ${what}, so it will not be overwritten; choose another file, or delete it first`);
+}
+
+/** The destination may be the last backup from before writes were lost. @throws CommandExit (refused) */
+export async function refuseOlderState(to: Destination, instance: number): Promise<void> {
+  if (to.type !== "file" || !statOf(to.path)?.size) return;
+  const held = await checkpointIn(to.path).catch(() => 0);
+  if (held <= instance) return;
+  const why = `${to.path} has a newer state (instance ${held}) than the cluster can prove (${instance})`;
+  throw new CommandExit(EXIT.REFUSED, `${why}, so it will not be overwritten; keep it, and choose another file`);
+}
+
+async function checkpointIn(path: string): Promise<number> {
+  const reader = await SnapshotReader.open(path);
+  try {
+    for await (const { kind, bytes } of reader.records())
+      if (kind === "header") return decode(imageHeaderSchema, bytes).instance;
+    return 0;
+  } finally {
+    await reader.close();
+  }
 }
 
 function statOf(path: string): Stats | undefined {

@@ -14,6 +14,7 @@ import { type KnownViews, knownViews, withVerified } from "./verified.ts";
 export interface Accepted {
   readonly unproven?: true | undefined;
   readonly formerView?: true | undefined;
+  readonly stale?: true | undefined;
 }
 
 export interface Foundable {
@@ -29,10 +30,14 @@ export interface Foundable {
 export async function foundable(
   io: Io,
   { file, path, old }: { readonly file: string; readonly path: string; readonly old: ClusterChoice | null },
-  { unproven, formerView }: Accepted,
+  { unproven, formerView, stale }: Accepted,
 ): Promise<Foundable> {
   const known = old && (await knownViews(old));
   const refused = (why: string): CommandExit => new CommandExit(EXIT.REFUSED, why);
+  if (file.endsWith(".unconfirmed") && !stale) {
+    const todo = "if no backup and no survivor in kv status has a higher revision, add --stale";
+    throw refused(`no quorum confirmed that ${file} is recent, so acknowledged writes may be missing; ${todo}`);
+  }
   if (known?.damaged && !formerView) throw refused(`${damagedViewsText(known)}; or accept the risk with --former-view`);
   const { summary, contents } = await withVerified(io, { file: path, known }, (snapshot) => snapshot);
   const { standing, signedBy } = summary;

@@ -40,6 +40,13 @@ describe.skipIf(process.platform !== "linux")("the Helm init script prepare.sh",
     expect([existsSync(home("replica.key")), readdirSync(home("data"))]).toEqual([true, []]);
   });
 
+  test("removes the marker of an interrupted run once FIRST_START_UNTIL has passed, and refuses an invalid time", () => {
+    expect(prepare({ FIRST_START_UNTIL: "soon" }).status).toBe(2);
+    writeFileSync(`${home()}.new/data/${FOUNDING_MARKER}`.replace("/.new", ".new"), "");
+    expect(prepare({ FIRST_START_UNTIL: "2020-01-01T00:00:00Z" }).status).toBe(0);
+    expect(readdirSync(home("data"))).toEqual([]);
+  });
+
   test("copies neither the first-start marker nor a removed replica's key to a used volume again", () => {
     prepare();
     for (const name of ["replica.key", `data/${FOUNDING_MARKER}`]) rmSync(home(name));

@@ -31,7 +31,8 @@ if [ ! -d "$home" ]; then
   copy "$home.new" cluster.json cluster.json.views charter.json join.json replica.key replica.key.rotated
   # founding.json says that the replica has never voted. On a volume that replaces a lost one, that would let it vote
   # twice.
-  if [ "$(date +%s)" -lt "$(date -d "$FIRST_START_UNTIL" +%s)" ]; then
+  until=$(date -d "$FIRST_START_UNTIL" +%s) || fail "firstStartUntil is not a time; write it like 2030-01-31T12:00:00Z"
+  if [ "$(date +%s)" -lt "$until" ]; then
     [ -s "$secret/founding.json" ] || fail "the Secret of replica $QUORATE_REPLICA has no founding.json; add it, or if the replica has run before, set firstStartUntil to a past time"
     copy "$home.new/data" founding.json upgrades.json
     if [ "$FROM_SNAPSHOT" = true ]; then
@@ -39,6 +40,8 @@ if [ ! -d "$home" ]; then
       until [ -e "$home.new/data/snapshot" ] || mv "$(dirname "$home")/snapshot" "$home.new/data" 2>/dev/null; do sleep 1; done
     fi
   else
+    # An interrupted run may have left them.
+    rm -f "$home.new/data/founding.json" "$home.new/data/upgrades.json"
     echo "firstStartUntil has passed, so replica $QUORATE_REPLICA starts in recovery, as after a disk loss"
   fi
   sync -f "$home.new"

@@ -95,6 +95,14 @@ test("kv import --leased-only leaves the permanent keys alone", async () => {
   expect(await listed()).toBe("b\t2\n");
 });
 
+test("kv txn deletes no prefix that its range cannot return whole, and fails if a range is cut off", async () => {
+  const { kv } = newCluster();
+  await kv("import -", [1, 2, 3, 4].map((at) => `{"key":"q/${at}","value":"${"v".repeat(150_000)}"}\n`).join(""));
+  expect((await kv("txn", "range --prefix q/\ndelete --prefix q/\n")).code).toBe(4);
+  expect((await kv("txn", "range --prefix q/\n")).code).toBe(1);
+  expect((await kv("count --prefix q/")).out).toBe("4\n");
+});
+
 test("a YAML export escapes the characters that other parsers refuse or change", async () => {
   const { kv } = newCluster();
   await kv("import -", `${JSON.stringify({ key: "a\x85", value: "\x7f\x80\u2028" })}\n`);

@@ -70,3 +70,30 @@ test.each<[Doubt | null, string[], string]>([
   expect([code, JSON.parse(out).standing, kept()]).toEqual([0, standing, []]);
   expect(readFileSync(path, "hex")).not.toBe(good);
 });
+
+test.each<[Doubt | null, string[]]>([
+  [null, []],
+  ["unconfirmed", ["--stale"]],
+])("a snapshot with the doubt %s and the options %j does not replace a newer one", async (doubt, flags) => {
+  const newer = folder.in("newer.qsnap");
+  await History.of(keys)
+    .put("a", "1")
+    .put("b", "2")
+    .writeSnapshot(newer, { roots: { 0: 2, 1: 2 } });
+  const before = readFileSync(newer, "hex");
+  expect([(await save(doubt, [newer, ...flags])).code, readFileSync(newer, "hex")]).toEqual([4, before]);
+});
+
+test("an unconfirmed snapshot founds a cluster only with --stale", async () => {
+  await save("unconfirmed", [path]);
+  const init = [
+    "init",
+    "--dir",
+    folder.in("new"),
+    "--cluster",
+    keys.clusterPath,
+    "--from-snapshot",
+    folder.in(kept()[0] ?? ""),
+  ];
+  expect([(await kv(init)).code, (await kv([...init, "--stale"])).code]).toEqual([4, 0]);
+});
