@@ -3,6 +3,7 @@
 import { askMember } from "../../client/admin/member-ports.ts";
 import type { Network } from "../../client/admin/network.ts";
 import { levelInForce, levelsIn } from "../../client/admin/replica-status.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
@@ -25,7 +26,8 @@ export async function levelsOf(network: Network, view: View, timeoutMs?: number)
 /** Omits members that do not respond. */
 export async function statusesOf(network: Network, view: View, timeoutMs?: number): Promise<readonly ReportedStatus[]> {
   const asked = await Promise.all(view.members.map((member) => askStatus(network, member, timeoutMs)));
-  return asked.filter((status) => status !== null);
+  // A restored cluster often has the addresses of the old one.
+  return asked.filter((status): status is ReportedStatus => status?.cluster === hex(view.cluster));
 }
 
 export function levelsAmong(view: View, statuses: readonly ReportedStatus[]): Levels {

@@ -24,6 +24,7 @@ import { withAnySignal } from "../base/cancelling.ts";
 import type { ClientList } from "../base/client-rights.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { CALL, checkOptions } from "../base/options.ts";
+import { ownCopy } from "../base/own-copy.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import type { AdministratorKey } from "../signers/signer.ts";
@@ -155,8 +156,9 @@ export class Governance implements AsyncDisposable {
    */
   async propose(change: ProposedChange, options: ProposeOptions = {}): Promise<ProposalInfo> {
     checkOptions("propose", options, PROPOSE);
+    const own = ownCopy(change);
     return this.#call(options, async (wait) => {
-      const { survey, proposal } = await this.#draft(change, options, wait);
+      const { survey, proposal } = await this.#draft(own, options, wait);
       return await this.#approve(survey, proposal, { ...options, ...wait });
     });
   }
