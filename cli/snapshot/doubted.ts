@@ -9,7 +9,7 @@ import type { Destination } from "./destination.ts";
 
 export const DOUBTS: Readonly<Record<Doubt, string>> = {
   unconfirmed:
-    "no quorum of replicas has confirmed that the snapshot is up to date, so acknowledged writes may be missing; start the other replicas, or accept that with --stale",
+    "no quorum of replicas has confirmed that the snapshot is up to date, so acknowledged writes may be missing; start the other replicas, or accept that and use this file. A pipe needs --stale",
   disputed: "a replica has a different state than the snapshot, which no quorum has confirmed; check kv status",
   split: `the snapshot may have a wrong state: ${SPLIT_TEXT}`,
 };

@@ -68,7 +68,7 @@ export class GuideReader {
     const { code, stdout, stderr } = await party.run(line, ENV);
     const message = `${party.name}$ ${line}\n${stdout}${stderr}`;
     const isRefused = output.source.startsWith("^kv: ");
-    expect(code, message).toBe(isRefused ? 4 : 0);
+    expect(code, message).toBe(isRefused ? (stderr.includes(".unconfirmed") ? 3 : 4) : 0);
     const [name] = /[A-Z]+_ID/.exec(output.source) ?? [];
     if (name && !this.#ids.has(name)) this.#ids.set(name, /[0-9a-f]{64}/.exec(stdout)?.[0] ?? "");
     const shown = output.source.replace(/[A-Z]+_ID/g, (each) => this.#ids.get(each)?.slice(0, 8) ?? each);
