@@ -118,7 +118,7 @@ test.skipIf(process.platform !== "linux")(
       await reader.servers.get(party.name)?.kill("SIGKILL");
       for (const lost of ["q/data", "q/replica.key"]) rmSync(join(party.home, lost), { recursive: true });
     }
-    await reader.through("kv snapshot save");
+    await reader.through("mv last.qsnap");
     reader.all = [alice, bob, carol, erin];
     bob.send("last.qsnap", reader.all);
     for (const party of [alice, bob]) await reader.servers.get(party.name)?.kill("SIGTERM");

@@ -243,7 +243,7 @@ async function handleHistories(quorum: readonly Machine[], witness: Machine, adm
   await stopAndCopyData(all, "diverged");
   await each(quorum.slice(0, 2), (machine) => machine.serve());
   await admin.type(says("kv snapshot save"), 3);
-  await admin.type(says("mv FILE"));
+  await admin.type("mv FILE.*.unconfirmed FILE");
   await each(quorum, (machine) => machine.stop());
   expect(await readRestored(admin, "FILE", "history")).toBe("second");
   await witness.type(says("kv snapshot salvage").replace("NODE.YAML", `${witness.directory}/node.yaml`));
