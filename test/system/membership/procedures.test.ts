@@ -246,7 +246,7 @@ async function handleHistories(quorum: readonly Machine[], witness: Machine, adm
   await admin.type("mv FILE.*.unconfirmed FILE");
   await each(quorum, (machine) => machine.stop());
   expect(await readRestored(admin, "FILE", "history")).toBe("second");
-  await witness.type(says("kv snapshot salvage").replace("NODE.YAML", `${witness.directory}/node.yaml`));
+  await witness.type(says("kv snapshot salvage NODE.YAML").replace("NODE.YAML", `${witness.directory}/node.yaml`));
   witness.send("FILE", [admin]);
   expect(await readRestored(admin, "FILE --unproven", "history")).toBe("first");
 
