@@ -21,6 +21,13 @@ export function reservedId(cluster: Digest, index: number): string {
   return reservedAt((placeOf(cluster) + index) % RESERVED_IDS);
 }
 
+/** The inverse of `reservedId`; null for an id that is not reserved. */
+export function reservedIndexOf(cluster: Digest, id: string): number | null {
+  if (!isReserved(id)) return null;
+  const place = (numberIn(id, 4) - RESERVED) * 2 ** 32 + numberIn(id.slice(4), 4);
+  return (place - placeOf(cluster) + RESERVED_IDS) % RESERVED_IDS;
+}
+
 /** `random` must have at least six bytes. */
 export function randomReservedId(random: Uint8Array): string {
   return reservedAt(placeOf(latin1(random)));
