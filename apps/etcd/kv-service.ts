@@ -34,6 +34,7 @@ import {
   revisionOf,
 } from "./operations.ts";
 import { PlainRanges } from "./plain-ranges.ts";
+import { writeRelease } from "./queue-writes.ts";
 import { as, type ReadOptions, type Store } from "./store.ts";
 import { together } from "./together.ts";
 import { executeTransaction } from "./transaction.ts";
@@ -162,7 +163,12 @@ export class KvService {
     const store = this.#store;
     const [first, ...more] = commands;
     const command: StoreCommand = first && more.length === 0 ? first : together(...commands);
-    const result = await (changes ? store.write(command, options) : store.read(command, options));
+    const last = commands.at(-1);
+    const write = (): Promise<StoreResult> =>
+      last?.type === "delete"
+        ? writeRelease(store, { key: last.key, command }, options)
+        : store.write(command, options);
+    const result = await (changes ? write() : store.read(command, options));
     const results: readonly StoreResult[] = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const revision = revisionOf(result);
     // An operation's reads precede its writes, so if it changed anything, the reads saw the previous revision.

@@ -8,6 +8,7 @@ import type { Header, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
 import { announce, entriesOf, leave, queueOf, type Waiter, waitUntilFirst } from "./queue.ts";
+import { writeRelease } from "./queue-writes.ts";
 import { as, type Store } from "./store.ts";
 
 interface Answer {
@@ -45,7 +46,8 @@ export class LockService {
   }
 
   async unlock({ key }: { readonly key: Uint8Array }, { signal }: Call): Promise<Answer> {
-    const result = await this.#store.write({ type: "delete", key: requireKey(key), ifRevision: null }, { signal });
+    const command = { type: "delete", key: requireKey(key), ifRevision: null } as const;
+    const result = await writeRelease(this.#store, { key, command }, { signal });
     if (result.type !== "absent") as("deleted", result);
     return { header: this.#store.header() };
   }

@@ -1,6 +1,5 @@
 /**
- * The queue for a lock or an election. Each client has a key under `name/`, attached to its lease, and the oldest key
- * holds the lock. etcd's libraries and Quorate's SDK use the same keys, so all of them can share a lock.
+ * etcd's calls on the queue of a lock or an election (docs/internals/store.md, "Locks and elections").
  *
  * Calls with one lease share one key, also across API servers. A library's own mutex adopts that key without writing
  * it, and a program may merely read the queue. So no server can know who relies on a key.
@@ -8,28 +7,20 @@
  * Invariants
  * 1. Only Unlock, Resign and the end of its lease remove the oldest key. So whoever has seen it there holds the lock.
  * 2. A waiting key is removed only if its call is cancelled while it waits, and then within seconds or never.
- * 3. A repeated call writes a waiting key again, so that an earlier call cannot remove it. It writes the oldest key
- *    only to change its value.
+ * 3. A repeated call writes its key again, so that neither an earlier call nor an earlier release can remove it.
  * 4. A cancelled call with the client's own lease sends no other write.
  */
 
 import Long from "long";
-import { concat, EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
-import {
-  type Comparison,
-  decodeStoreResult,
-  encodeStoreCommand,
-  RELATIONS,
-  type StoreCommand,
-  type StoreEntry,
-  type StoreResultOf,
-  TARGETS,
-} from "../../protocol/store/store-commands.ts";
-import { codeOf, EtcdError, failAfterWrite, leaseNotFound, status } from "./errors.ts";
-import { type Bounds, below, only, requireKey } from "./key-range.ts";
+import { concat, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { leaseInName, queueAmong } from "../../protocol/store/lock-queue.ts";
+import { decodeStoreResult, type StoreCommand, type StoreEntry } from "../../protocol/store/store-commands.ts";
+import { EtcdError, failAfterWrite, status } from "./errors.ts";
+import { type Bounds, below, requireKey } from "./key-range.ts";
 import { grantLease } from "./lease-service.ts";
 import { AtRevision, pageCommand } from "./moment.ts";
 import { leaseBytes } from "./numbers.ts";
+import { branch, compare, writeRelease } from "./queue-writes.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
 
 /** The TTL if the client passes no lease, as in etcd. */
@@ -89,33 +80,28 @@ async function enter(store: Store, { name, lease, value }: Applicant, signal?: A
   const create: StoreCommand = { type: "set", key, value: value ?? EMPTY, lease: leaseBytes(lease), ifRevision: null };
   // With the count, a client that may not read the queue is refused before it has a key in it.
   const count: StoreCommand = { type: "count", ...queue, revision: 0 };
-  const isAbsent = compare(only(key), "createRevision", "=", 0);
-  const command = branch(isAbsent, [create, count], [{ type: "getAt", key, revision: 0 }]);
+  const command = branch(
+    [compare(key, "createRevision", "=", 0)],
+    [create, count],
+    [{ type: "getAt", key, revision: 0 }],
+  );
   const [own, counted] = as("txn", await store.write(command, { signal })).results.map(decodeStoreResult);
   if (own?.type === "written") {
     const { count: keys, next } = as("counted", counted);
     return { ...own, key, lease, isFirst: keys === 1 && next === null };
   }
   const entry = as("entryAt", own).entry as StoreEntry;
+  if (!sameBytes(entry.lease, leaseBytes(lease)) && leaseInName(store.view.cluster, latin1(key)) === undefined)
+    throw new EtcdError(
+      status.FAILED_PRECONDITION,
+      "the key for this lease exists, but does not have it; use another lease id",
+    );
   const waiter = { key, lease, createRevision: entry.createRevision };
-  // The lease may now belong to another client, and a holder's call has no write that would be refused for that.
-  const { seconds } = as(
-    "leasesKept",
-    await store.repeat({ type: "keepLeases", ids: [leaseBytes(lease)] }, { signal }),
+  const { succeeded, revision } = as(
+    "txn",
+    await store.write(ifQueued(waiter, valueCommand(waiter, value)), { signal }),
   );
-  if (!seconds[0]) throw leaseNotFound();
-  const rewrite = valueCommand(waiter, value);
-  const ifFirst = value === null || sameBytes(value, entry.value ?? EMPTY) ? [] : [rewrite];
-  const takeOver = async (command: StoreCommand): Promise<StoreResultOf<"txn">> =>
-    as("txn", await store.write(ifQueued(waiter, command), { signal }));
-  const queued = await takeOver(branch(isOldest(queue, waiter), ifFirst, [rewrite])).catch((error: unknown) => {
-    // The queue has more keys than a comparison may look at.
-    if (codeOf(error) !== "TXN_TOO_LARGE") throw error;
-    return takeOver(rewrite);
-  });
-  if (!queued.succeeded) return null;
-  const [result] = queued.results.map(decodeStoreResult);
-  return { ...waiter, modRevision: queued.revision, isFirst: result?.type === "txn" && result.succeeded };
+  return succeeded ? { ...waiter, modRevision: revision, isFirst: false } : null;
 }
 
 /** Waits through outages, because the key would outlast a failed call. False if the key is gone. */
@@ -129,19 +115,23 @@ async function awaitTurn(
     if (!entries.some((entry) => isWaiter(entry, waiter))) return false;
     const before = entries.filter((entry) => entry.createRevision < waiter.createRevision).at(-1);
     if (!before) return true;
-    await store.waitUntilDeleted(before.key, revision, signal);
+    await store.outlast({ ...before, revision }, signal);
   }
 }
 
-async function withdraw(store: Store, queue: Bounds, waiter: Entered): Promise<void> {
-  if (!store.isConnected) return;
-  const remove = { type: "delete", key: waiter.key, ifRevision: null } as const;
-  const isLatestCall = compare(only(waiter.key), "modRevision", "=", waiter.modRevision);
-  await store.writeWithin(branch(isLatestCall, [branch(isOldest(queue, waiter), [], [remove])]), WITHDRAW_MS);
-}
-
-function isOldest(queue: Bounds, { createRevision }: Waiter): Comparison {
-  return compare(queue, "createRevision", ">", createRevision - 1);
+async function withdraw(store: Store, queue: Bounds, { key, createRevision, modRevision }: Entered): Promise<void> {
+  const endsAt = store.monotonicMs() + WITHDRAW_MS;
+  const leftMs = (): number => Math.max(1, Math.ceil(endsAt - store.monotonicMs()));
+  while (store.isConnected && store.monotonicMs() < endsAt) {
+    const { entries } = await entriesOf(store, queue, { timeoutMs: leftMs() });
+    const [first] = entries;
+    const isLatestCall = entries.some((entry) => sameBytes(entry.key, key) && entry.modRevision === modRevision);
+    if (!first || first.createRevision >= createRevision || !isLatestCall) return;
+    const isUnchanged = compare(key, "modRevision", "=", modRevision);
+    const waits = compare(first.key, "createRevision", "=", first.createRevision);
+    const command = branch([isUnchanged, waits], [{ type: "delete", key, ifRevision: null }]);
+    if (as("txn", await store.writeWithin(command, leftMs())).succeeded) return;
+  }
 }
 
 /** A null `value` keeps the current one, and so does a lease of 0. */
@@ -163,9 +153,10 @@ export async function announce(
 /** Removes the waiter from the queue, and returns the store's revision. */
 export async function leave(store: Store, waiter: Waiter, signal: AbortSignal): Promise<number> {
   const command = ifQueued(waiter, { type: "delete", key: waiter.key, ifRevision: null });
-  return as("txn", await store.write(command, { signal })).revision;
+  return as("txn", await writeRelease(store, { key: waiter.key, command }, { signal })).revision;
 }
 
+/** The queue, in its order. */
 export async function entriesOf(
   store: Store,
   bounds: Bounds,
@@ -174,7 +165,7 @@ export async function entriesOf(
   const wanted = { bounds, limit: Number.POSITIVE_INFINITY, reverse: false, keysOnly };
   const first = as("pageAt", await store.read(pageCommand(wanted, 0), options));
   const entries = [...(await new AtRevision(store, first.revision, options).entries(wanted, first))];
-  return { entries: entries.sort((a, b) => a.createRevision - b.createRevision), revision: first.revision };
+  return { entries: queueAmong(store.view.cluster, bounds.from, entries), revision: first.revision };
 }
 
 function isWaiter({ key, createRevision }: StoreEntry, waiter: Waiter): boolean {
@@ -182,23 +173,5 @@ function isWaiter({ key, createRevision }: StoreEntry, waiter: Waiter): boolean 
 }
 
 function ifQueued({ key, createRevision }: Waiter, command: StoreCommand): StoreCommand {
-  return branch(compare(only(key), "createRevision", "=", createRevision), [command]);
-}
-
-function compare(
-  bounds: Bounds,
-  target: "createRevision" | "modRevision",
-  relation: "=" | ">",
-  number: number,
-): Comparison {
-  return { ...bounds, target: TARGETS.indexOf(target), relation: RELATIONS.indexOf(relation), number, bytes: EMPTY };
-}
-
-function branch(
-  condition: Comparison,
-  success: readonly StoreCommand[],
-  failure: readonly StoreCommand[] = [],
-): StoreCommand {
-  const encoded = { success: success.map(encodeStoreCommand), failure: failure.map(encodeStoreCommand) };
-  return { type: "txn", conditions: [condition], ...encoded };
+  return branch([compare(key, "createRevision", "=", createRevision)], [command]);
 }

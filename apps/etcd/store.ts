@@ -12,7 +12,8 @@ import { isKeyRefused } from "../../client/connections/refused-key.ts";
 import { CLOCK_TOLERANCE_MS, type ReplicaState } from "../../client/connections/replicas.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { LeaseGranting } from "../../client/leases/lease-granting.ts";
-import { waitUntilDeleted } from "../../client/locking/wait-until-deleted.ts";
+import { outlast } from "../../client/locking/predecessor.ts";
+import type { Queued } from "../../client/locking/queue.ts";
 import { withOutcome } from "../../client/requests/failures.ts";
 import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
@@ -215,9 +216,13 @@ export class Store {
     return (await this.#kv.whoami()).read;
   }
 
-  /** The key must exist at `revision`. @throws QuorateError ABORTED, and others */
-  waitUntilDeleted(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
-    return waitUntilDeleted(this.#commands, key, BigInt(revision), signal);
+  /** Resolves when a waiter behind this key must read the queue again. @throws QuorateError ABORTED, and others */
+  outlast(before: Queued, signal: AbortSignal): Promise<void> {
+    return outlast(this.#commands, before, signal);
+  }
+
+  monotonicMs(): number {
+    return this.#clock.monotonicMs();
   }
 
   /** @throws QuorateError BUSY */

@@ -18,11 +18,12 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
 import { codeOf, compacted, failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
-import { type Bounds, boundsOf } from "./key-range.ts";
+import { type Bounds, boundsOf, only } from "./key-range.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./messages.ts";
 import { AtRevision, Between, type Moment } from "./moment.ts";
 import { leaseBytes, numberOf, readRevisionOf } from "./numbers.ts";
 import { deleteOperation, hasChanged, type Operation, putOperation, rangeOperation } from "./operations.ts";
+import { keyTakenBy, writeRelease } from "./queue-writes.ts";
 import { as, type Store } from "./store.ts";
 
 type Fields = Omit<ResponseOp[keyof ResponseOp] & object, "header">;
@@ -59,7 +60,8 @@ const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 
 /** @throws EtcdError, QuorateError */
 export async function executeTransaction(store: Store, request: TxnRequest, call: Call): Promise<TxnResponse> {
-  const transaction = transactionOf(request);
+  const given = transactionOf(request);
+  const transaction = withRetaking(store, given);
   requireSize(transaction);
   const isWrite = writes(transaction);
   const { compaction } = store;
@@ -69,8 +71,10 @@ export async function executeTransaction(store: Store, request: TxnRequest, call
   const lost = new Set(isWrite ? pastRevisions.filter((revision) => !compaction.keeps(revision)) : []);
   // As for DeleteRange. Other transactions save the cost of a signal.
   const options = deletes(transaction) ? { signal: call.signal } : {};
+  const key = options.signal ? keyReleasedBy(transaction) : null;
   const send = async (entriesMax: number): Promise<StoreResultOf<"txn">> => {
     const command = commandOf(transaction, (each) => limited(failingAt(lost, each), entriesMax));
+    if (key !== null) return as("txn", await writeRelease(store, { key, command }, options));
     return as("txn", await (isWrite ? store.write(command, options) : store.read(command)));
   };
   const result = await send(RANGE_ENTRIES_MAX)
@@ -89,8 +93,31 @@ export async function executeTransaction(store: Store, request: TxnRequest, call
     for (const { step } of stepsOf(executed)) compaction.requireKept(step.revision ?? 0);
   }
   const { revision } = result;
-  const response = answerOf(store, executed, { revision, seen: seenBy(store, executed, revision) });
+  const asked =
+    transaction === given || executed.succeeded ? executed : { ...executed, parts: executed.parts.slice(1) };
+  const response = answerOf(store, asked, { revision, seen: seenBy(store, executed, revision) });
   return stepsOf(executed).some(hasWritten) ? response.catch(failAfterWrite) : response;
+}
+
+const commandsOf = (parts: Transaction["success"]): StoreCommand[] =>
+  parts.flatMap((part) => (isStep(part) ? part.operation.commands : []));
+
+/** A library adopts its lock's key without a write, which its own earlier release could then delete. */
+function withRetaking(store: Store, transaction: Transaction): Transaction {
+  const { conditions, success, failure } = transaction;
+  const key = conditions.length === 1 ? keyTakenBy(store, conditions, commandsOf(success)) : null;
+  if (key === null || writes({ ...transaction, success: [] })) return transaction;
+  const commands = [{ type: "set", key, value: null, lease: null, ifRevision: null } as const];
+  // First, so that the reads show the key's new modRevision.
+  const rewrite: Step = { name: "response_put", operation: { commands, changes: only(key), answer: async () => ({}) } };
+  return { ...transaction, failure: [rewrite, ...failure] };
+}
+
+/** The one key that the transaction deletes, as a library's Resign does; otherwise null. */
+function keyReleasedBy({ success, failure }: Transaction): Uint8Array | null {
+  const parts = [...success, ...failure];
+  const [deletion, other] = commandsOf(parts).filter((command) => command.type === "delete");
+  return deletion && !other && parts.every(isStep) ? deletion.key : null;
 }
 
 function stepsOf({ parts }: Executed): ExecutedStep[] {

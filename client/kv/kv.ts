@@ -9,6 +9,7 @@ import { cancellable } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
 import { type Codec, forRewriting } from "../base/codecs.ts";
 import type { RequestId } from "../base/errors.ts";
+import { ConflictError } from "../base/errors.ts";
 import type {
   CallOptions,
   CasOptions,
@@ -54,6 +55,7 @@ import type { Receipt, ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { checkCall } from "./kv-options.ts";
 import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
+import { op } from "./operations.ts";
 import { ReaderCalls } from "./reader-calls.ts";
 import { transact } from "./transact.ts";
 import type { Transaction, TransactOptions } from "./transact-types.ts";
@@ -479,9 +481,16 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * await leadership.resign();
    * ```
    */
-  async elect(name: Key, value: T, options: Shared<LockOptions, "lease"> = {}): Promise<Leadership> {
+  async elect(name: Key, value: T, options: Shared<LockOptions, "lease"> = {}): Promise<Leadership<T>> {
     checkCall("elect", options);
-    return new Leadership(...(await waitFor(this.#parts, name, { ...options, value: this.#parts.scope.value(value) })));
+    const { scope } = this.#parts;
+    const holding = await waitFor(this.#parts, name, { ...options, value: scope.value(value) });
+    const leadership: Leadership<T> = new Leadership<T>(holding, async (next, call) => {
+      const put = op.put(scope.seen(holding[0].key), next, { keepTtl: true });
+      const { succeeded, revision } = await this.txn().if(leadership.held).do(put).commit(call);
+      if (!succeeded) throw new ConflictError(revision, "this client is no longer the leader");
+    });
+    return leadership;
   }
 
   /**

@@ -8,7 +8,9 @@
  */
 
 import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import type { WriteOptions } from "../base/kv-types.ts";
 import type { Lease } from "../base/lease.ts";
+import { CALL, checkOptions } from "../base/options.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
 import type { Condition } from "../commands/txn-types.ts";
 
@@ -60,9 +62,9 @@ export class Lock implements AsyncDisposable {
   /** This condition is true as long as this client has the lock. Use it in every transaction that needs the lock. */
   readonly held: Condition<never>;
   /**
-   * Aborts within a second when the lock is taken away. Without a quorum it aborts before the lease can end; see
-   * `Lease.signal`. It also aborts if this client loses its rights or the cluster is replaced. Its `reason` is a
-   * `QuorateError` that names the cause.
+   * Aborts at `release`, and within a second when the lock is taken away. Without a quorum it aborts before the lease
+   * can end; see `Lease.signal`. It also aborts if this client loses its rights or the cluster is replaced. Its
+   * `reason` is a `QuorateError` that names the cause.
    */
   readonly signal: AbortSignal;
   readonly #lease: Lease;
@@ -76,6 +78,7 @@ export class Lock implements AsyncDisposable {
     signal: AbortSignal = lease.signal,
   ) {
     this.fencingNumber = fencingNumber;
+    // A key stays in its queue until it is deleted, so its createRevision is all that a guard must compare.
     this.held = { of: key, whole: true, target: "createRevision", relation: "=", operand: fencingNumber };
     this.signal = signal;
     this.#lease = lease;
@@ -110,7 +113,28 @@ export class Lock implements AsyncDisposable {
  * An election that this client has won. It is a lock, and other clients can read its value to find out who the leader
  * is.
  */
-export class Leadership extends Lock {
+export class Leadership<T = unknown> extends Lock {
+  readonly #proclaim: (value: never, options: WriteOptions) => Promise<void>;
+
+  /** @internal Use `kv.elect()`. */
+  constructor(holding: Holding, proclaim: (value: T, options: WriteOptions) => Promise<void>) {
+    super(...holding);
+    this.#proclaim = proclaim;
+  }
+
+  /**
+   * Changes the value that `kv.leader` returns. The leader keeps its place and its fencing token.
+   * @throws ConflictError CONFLICT if this client no longer leads. Other errors are those of `Kv.put`.
+   * @example
+   * ```ts
+   * await leadership.proclaim("node-1:8080");
+   * ```
+   */
+  async proclaim(value: T, options: WriteOptions = {}): Promise<void> {
+    checkOptions("proclaim", options, { ...CALL, deadlineMs: true });
+    await this.#proclaim(value as never, options);
+  }
+
   /**
    * Gives up the leadership. The next candidate becomes leader.
    * @throws the errors of `Lock.release`

@@ -20,6 +20,7 @@ import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import type { Scope } from "../commands/scope.ts";
 import type { Leases } from "../leases/leases.ts";
 import { type Holding, Lock, type LockOptions, type QueueEntry } from "./lock.ts";
+import { outlast, removeIfOrphaned } from "./predecessor.ts";
 import { Queue, readQueue, WHOLE } from "./queue.ts";
 import { waitUntilDeleted } from "./wait-until-deleted.ts";
 
@@ -166,12 +167,11 @@ class Locks {
   async #take(request: LockRequest, stop: AbortSignal): Promise<Holding | null> {
     const { prefix, waits } = request;
     // Read first, so that a failing `tryLock` does not make the lock look taken to others.
-    const read = { signal: stop, consistency: "linearizable" } as const;
-    if (!waits && (await readQueue(this.#commands, prefix, read)).length > 0) return null;
+    if (!waits && !(await this.#isFree(prefix, stop))) return null;
     for (;;) {
       const waiter = await this.#newWaiter(request, stop);
       const { queue, leave } = this.#join(waiter, prefix);
-      const outcome = await this.#outlast(waiter, queue, request, stop).catch((error: unknown) => {
+      const outcome = await this.#waitThroughOutages(waiter, queue, request, stop).catch((error: unknown) => {
         leave();
         this.#leaveLater(waiter);
         throw error;
@@ -183,6 +183,12 @@ class Locks {
         return null;
       }
     }
+  }
+
+  async #isFree(prefix: Uint8Array, signal: AbortSignal): Promise<boolean> {
+    for (const queued of await readQueue(this.#commands, prefix, { signal, consistency: "linearizable" }))
+      if (!(await removeIfOrphaned(this.#commands, queued, { signal }))) return false;
+    return true;
   }
 
   async #newWaiter({ prefix, lease: given, waits }: LockRequest, signal: AbortSignal): Promise<Waiter> {
@@ -239,7 +245,7 @@ class Locks {
    * Like `#waitInQueue`, but continues after an outage, during which leases do not age. Returns "expired" if the lease
    * has ended anyway.
    */
-  async #outlast(
+  async #waitThroughOutages(
     waiter: Waiter,
     queue: Queue,
     request: LockRequest,
@@ -292,7 +298,7 @@ class Locks {
       const { own, before } = await queue.around(waiter.createRevision, call);
       if (before === undefined) return own.revision;
       if (!waits) return "taken";
-      await waitUntilDeleted(this.#commands, before.key, BigInt(before.revision), signal);
+      await outlast(this.#commands, before, signal);
     }
   }
 
@@ -322,9 +328,8 @@ class Locks {
     const release = async (): Promise<void> => {
       over.abort();
       forget();
-      const released = this.#release(waiter).finally(leave);
-      if (ownLease) lost.abort(lease.signal.reason);
-      await released;
+      lost.abort(new QuorateError("LEASE_NOT_FOUND", "the lock was released"));
+      await this.#release(waiter).finally(leave);
     };
     return [waiter, BigInt(createRevision), release, lost.signal];
   }
@@ -352,9 +357,16 @@ class Locks {
   }
 
   async #leave({ key, lease, ownLease, requestId }: Waiter, timeoutMs: number | undefined): Promise<void> {
-    if (ownLease) return await this.#leases.release(lease, { timeoutMs });
-    if (requestId) await this.#commands.service.outcome(requestId, { timeoutMs });
-    await this.#commands.write({ timeoutMs }, () => ({ type: "delete", key, ifRevision: null }) as const, deletedOf);
+    // No other holding has this key's name, so a late deletion is harmless.
+    const remove = () =>
+      this.#commands.write({ timeoutMs }, () => ({ type: "delete", key, ifRevision: null }) as const, deletedOf);
+    if (!ownLease) {
+      if (requestId) await this.#commands.service.outcome(requestId, { timeoutMs });
+      return void (await remove());
+    }
+    // The key may have lost its lease. If the client has lost its rights instead, the revocation still deletes it.
+    const removing = remove().catch((error: QuorateError) => error.code === "NOT_PERMITTED" || Promise.reject(error));
+    await Promise.all([removing, this.#leases.release(lease, { timeoutMs })]);
   }
 }
 

@@ -3,9 +3,11 @@
  * the store, so thousands of waiters cost no more than one. New keys join at the end, so one read shows every key that
  * can ever be ahead.
  */
-import { hex, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
+
+import { prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
+import { queueAmong } from "../../protocol/store/lock-queue.ts";
 import type { StoreEntry, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { bytes } from "../base/codecs.ts";
@@ -21,10 +23,8 @@ export const WHOLE = new Scope(bytes);
 /** Up to this many keys are read one by one instead of as a range. */
 const FEW = 32;
 
-/** A key in the queue, which existed at `revision`. */
-export interface Queued {
-  readonly key: Uint8Array;
-  readonly createRevision: number;
+/** A key in the queue, as it was at `revision`. */
+export interface Queued extends Omit<StoreEntry, "value" | "version"> {
   readonly revision: number;
 }
 
@@ -82,13 +82,15 @@ export class Queue {
 
   async #again({ key, createRevision }: Queued, options: ReadOptions): Promise<Queued | null> {
     const { entry, revision } = await this.#commands.read(options, () => getAtCommand(WHOLE, key, 0), entryAtOf);
-    return entry?.createRevision === createRevision ? { key, createRevision, revision } : null;
+    if (entry?.createRevision !== createRevision) return null;
+    return queueAmong(this.#commands.service.view.cluster, this.#prefix, [queuedOf(entry, revision)])[0] ?? null;
   }
 }
 
 /** Reads the keys at one revision, in queue order. */
 export async function readQueue(commands: Commands, prefix: Uint8Array, options: ReadOptions): Promise<Queued[]> {
   const all: Queued[] = [];
+  const { cluster } = commands.service.view;
   const to = prefixEndBytes(prefix);
   let revision = 0;
   for (let next: Uint8Array | null = prefix; next !== null; ) {
@@ -98,20 +100,11 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
       expected("pageAt"),
     );
     ({ revision, next } = page);
-    for (const entry of page.entries) {
-      if (isPlace(entry, prefix)) all.push({ key: entry.key, createRevision: entry.createRevision, revision });
-    }
+    for (const entry of queueAmong(cluster, prefix, page.entries)) all.push(queuedOf(entry, revision));
   }
-  return all.sort((a, b) => a.createRevision - b.createRevision);
+  return queueAmong(cluster, prefix, all);
 }
 
-/**
- * Whether a key is a queue entry: `name/` plus its own lease's id. The SDK appends `-N`; etcd libraries write the id as
- * a signed number without leading zeros.
- */
-function isPlace({ key, lease }: StoreEntry, prefix: Uint8Array): boolean {
-  if (lease.length === 0) return false;
-  const id = hex(lease);
-  const rest = latin1(key.subarray(prefix.length));
-  return rest.startsWith(`${id}-`) || rest === BigInt.asIntN(64, BigInt(`0x${id}`)).toString(16);
+function queuedOf({ key, lease, createRevision, modRevision }: StoreEntry, revision: number): Queued {
+  return { key, lease, createRevision, modRevision, revision };
 }

@@ -3,9 +3,11 @@
  * is allowed.
  */
 
+import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
 import { pause } from "../base/cancelling.ts";
+import type { LeaseId } from "../base/lease.ts";
 import type { Commands } from "../commands/commands.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { watch } from "../commands/watch.ts";
@@ -24,7 +26,8 @@ function onQuorum(reached: boolean, why: string): void {
 }
 
 /**
- * `key` is the full key, which exists at revision `existedAt`.
+ * `key` is the full key, which exists at revision `existedAt`. If its `lease` is given, the wait also ends when that
+ * changes.
  * @throws QuorateError ABORTED, CLOSED, NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH
  */
 export async function waitUntilDeleted(
@@ -32,6 +35,7 @@ export async function waitUntilDeleted(
   key: Uint8Array,
   existedAt: bigint,
   signal: AbortSignal,
+  lease?: LeaseId,
 ): Promise<void> {
   const { clock, service } = commands;
   const count = (more: number) => watchesOf.set(service, (watchesOf.get(service) ?? 0) + more);
@@ -40,8 +44,16 @@ export async function waitUntilDeleted(
     if ((watchesOf.get(service) ?? 0) < WATCHES_MAX) {
       count(1);
       try {
-        const options = { key, fromRevision: seenAt + 1n, puts: false, keysOnly: true, signal, onQuorum } as const;
-        for await (const _ of watch(commands, WHOLE, options)) return;
+        const options = {
+          key,
+          fromRevision: seenAt + 1n,
+          puts: lease !== undefined,
+          keysOnly: true,
+          signal,
+          onQuorum,
+        } as const;
+        for await (const change of watch(commands, WHOLE, options))
+          if (change.type !== "put" || change.lease !== lease) return;
       } catch (error) {
         // The history was compacted, the watch limit is reached, or no quorum serves the watch.
         if (!(error instanceof QuorateError && ["COMPACTED", "BUSY", "REFUSED"].includes(error.code))) throw error;
@@ -52,6 +64,7 @@ export async function waitUntilDeleted(
     await pause(clock, READ_MS - (clock.monotonicMs() % READ_MS), signal);
     const { entry, revision } = await commands.read(call, () => getAtCommand(WHOLE, key, 0), entryAtOf);
     if (entry === null || entry.createRevision > existedAt) return;
+    if (lease !== undefined && hex(entry.lease) !== lease) return;
     seenAt = BigInt(revision);
   }
 }

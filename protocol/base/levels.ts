@@ -110,6 +110,8 @@ export const SINCE = {
   sharedRevocations: 12,
   /** A shared lease cannot be renewed. */
   sharedRenewals: 12,
+  /** No write and no rule moves a key into or out of a lock's queue. */
+  lockQueues: 12,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

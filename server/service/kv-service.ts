@@ -117,7 +117,10 @@ export class KvService implements Service {
     usage.countsInherited = () => this.#guard.chargesLeftovers;
     const leased = new LeasedStore(
       this.#store,
-      (writes) => this.#guard.check(writes),
+      (writes) => {
+        this.#leases.checkQueues(writes);
+        this.#guard.check(writes);
+      },
       (key, commit) => {
         this.#store.stampWith(this.#batch.timestampMs, this.#store.authorOf(key)?.writer ?? STORE_WRITER);
         commit();

@@ -146,6 +146,10 @@ export class LeaseTable {
     return this.#clock.batchMs;
   }
 
+  get cluster(): Digest {
+    return this.#cluster;
+  }
+
   beginBatch(batch: BatchTime): void {
     const { instance, cluster } = batch;
     this.#cluster = cluster ?? this.#cluster;

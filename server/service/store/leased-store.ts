@@ -74,11 +74,17 @@ export class LeasedStore implements Store {
     return this.#store.commit(keys.map((key) => ({ key, value: null, lease: "" })));
   }
 
-  /** Writes the key again without its lease, at a revision of its own. Returns the length of key and value. */
-  detach(lease: string, key: string): number {
+  /**
+   * Writes the key again without its lease, at a revision of its own. With `anew`, it is deleted at the revision
+   * before, and so gets a new createRevision. Returns the length of key and value.
+   */
+  detach(lease: string, key: string, { anew = false } = {}): number {
     const value = (this.#store.find(key) as Version).value();
     this.#remove(lease, key);
-    this.#asWriterOf(key, () => this.#store.commit([{ key, value, lease: "" }]));
+    this.#asWriterOf(key, () => {
+      if (anew) this.#store.commit([{ key, value: null, lease: "" }]);
+      this.#store.commit([{ key, value, lease: "" }]);
+    });
     return key.length + value.length;
   }
 

@@ -35,11 +35,14 @@ import {
 import { recall } from "../../../protocol/base/memo.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
 import { coversKey } from "../../../protocol/store/key-ranges.ts";
+import { isQueued } from "../../../protocol/store/lock-queue.ts";
 import { LEASE_CHOSEN_TEXT, LEASE_ENDED_TEXT, LEASE_SHARED_TEXT } from "../../../protocol/store/refusal-messages.ts";
+import { keyText } from "../../../protocol/store/refusal-text.ts";
 import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import { roundedEndMs } from "../../../protocol/store/ttl-step.ts";
 import type { ExecutionContext } from "../contract.ts";
 import { sortedKeys } from "../sorted-tree.ts";
+import type { StoreWrite } from "./contract.ts";
 import { LEASE_SPACE } from "./entries.ts";
 import {
   type BatchTime,
@@ -237,14 +240,21 @@ export class Leases {
     const { keys, more } = this.#firstKeys(lease, workMax);
     const deleted: string[] = [];
     const kept: string[] = [];
-    for (const key of keys) (this.#access.outlivesLease(key, lease.owner.client) ? kept : deleted).push(key);
+    const { cluster } = this.#table;
+    const guardsQueues = this.#level() >= SINCE.lockQueues;
+    // A key that is queued by its name would block its lock for ever.
+    const stays = (key: string): boolean =>
+      this.#access.outlivesLease(key, lease.owner.client) && !(guardsQueues && isQueued(cluster, key, ""));
+    for (const key of keys) (stays(key) ? kept : deleted).push(key);
     this.#store.deleteUnder(lease.id, deleted);
     let work = deleted.length;
     if (this.#level() >= SINCE.requestBounds)
       for (const { length } of deleted) work += Math.floor(length / ENDED_BYTES_EACH);
     for (const key of kept) {
       if (work >= workMax) return { work, more: true };
-      work += 1 + Math.floor(this.#store.detach(lease.id, key) / ENDED_BYTES_EACH);
+      // The key leaves its queue, so its holder's guard must become false.
+      const anew = guardsQueues && isQueued(cluster, key, lease.id);
+      work += (anew ? 2 : 1) + Math.floor(this.#store.detach(lease.id, key, { anew }) / ENDED_BYTES_EACH);
     }
     return { work, more };
   }
@@ -280,6 +290,18 @@ export class Leases {
     if (!found) return NOT_FOUND;
     if (this.#isHidden(found, sender)) return found.isShared ? SHARED_BY_ANOTHER : CHOSEN_BY_ANOTHER;
     return this.#mayUse(found, sender) ? null : notYours(sender);
+  }
+
+  /** A key that left a lock's queue, or joined it ahead of others, would give two holders. @throws Refusal */
+  checkQueues(writes: readonly StoreWrite[]): void {
+    if (this.#level() < SINCE.lockQueues || this.#table.size === 0) return;
+    const { cluster } = this.#table;
+    for (const { key, value, lease } of writes) {
+      const before = value === null ? lease : (this.#store.find(key)?.lease ?? lease);
+      if (before === lease || isQueued(cluster, key, before) === isQueued(cluster, key, lease)) continue;
+      const why = "a key that is named after its lease is in a lock's queue, which a write cannot join or leave";
+      refuse("INVALID_ARGUMENT", `${keyText(key)} must keep its lease or lack of one: ${why}; delete the key first`);
+    }
   }
 
   /** @throws Refusal */

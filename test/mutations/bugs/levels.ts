@@ -263,4 +263,13 @@ export const BUGS: readonly Mutation[] = [
     find: "SINCE.sharedRevocations",
     replace: "SINCE.requestBounds",
   },
+  {
+    name: "lock-queues-below-level-12",
+    breaks: "safety",
+    rule: "9: a write that moves a key into or out of a lock's queue is refused only from level 12 on",
+    foundBy: "test/unit/service/store/lock-queues.test.ts",
+    file: "server/service/store/leases.ts",
+    find: "this.#level() < SINCE.lockQueues",
+    replace: "this.#level() < SINCE.requestBounds",
+  },
 ];

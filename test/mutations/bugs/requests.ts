@@ -271,8 +271,9 @@ export const BUGS: readonly Mutation[] = [
     rule: "10: a failed call never releases another call's lock",
     foundBy: "test/unit/apps/etcd/queue.test.ts",
     file: "apps/etcd/queue.ts",
-    find: 'compare(only(waiter.key), "modRevision", "=", waiter.modRevision)',
-    replace: 'compare(only(waiter.key), "modRevision", ">", 0)',
+    find: "{ key, createRevision, modRevision }: Entered): Promise<void> {",
+    replace:
+      "{ key, createRevision }: Entered): Promise<void> { const modRevision = (await entriesOf(store, queue)).entries.at(-1)?.modRevision ?? 0;",
   },
   {
     name: "key-of-a-holder-withdrawn",
@@ -280,8 +281,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "10: a failed call never releases another call's lock",
     foundBy: "test/unit/apps/etcd/queue.test.ts",
     file: "apps/etcd/queue.ts",
-    find: "branch(isOldest(queue, waiter), [], [remove])",
-    replace: "remove",
+    find: "first.createRevision >= createRevision || ",
+    replace: "",
   },
   {
     name: "count-of-another-revision",

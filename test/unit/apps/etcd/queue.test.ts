@@ -175,7 +175,7 @@ test("a waiter for an etcd lock outlasts an outage", async () => {
   expect(await waiter.outcome).toBe("held");
 });
 
-test("a holder's repeated call changes its key only for a new value", async () => {
+test("a holder's repeated call writes its key again, and a Lock keeps its value", async () => {
   const { one } = await startServers();
   const named = { name: base64("l"), lease: 1 };
   const versions: unknown[] = [];
@@ -185,7 +185,7 @@ test("a holder's repeated call changes its key only for a new value", async () =
     const { entries } = await awaitResult(one.clock, entriesOf(one.store, queueOf(name), { keysOnly: false }));
     versions.push(entries.map((entry) => `${latin1(entry.value as Uint8Array)} ${entry.version}`).join());
   }
-  expect(versions).toEqual(["a 1", "a 1", "a 1", "b 2"]);
+  expect(versions).toEqual(["a 1", "a 2", "a 3", "b 4"]);
 });
 
 test("Proclaim with lease 0 keeps the key's lease", async () => {
