@@ -15,6 +15,13 @@ const SUITES: Readonly<Record<SeedSearch["suite"], () => Promise<(seed: number) 
       if (failure) throw new Error(failure.text);
     };
   },
+  locks: async () => {
+    const { runLocks } = await import("../simulation/locks/run.ts");
+    return async (seed) => {
+      const [failure] = Object.entries((await runLocks(seed)).failures);
+      if (failure) throw new Error(`${failure[0]}: ${failure[1].text}`);
+    };
+  },
   members: async () => {
     const { MembersRun } = await import("../simulation/members/run.ts");
     return async (seed) => {

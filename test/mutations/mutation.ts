@@ -1,6 +1,6 @@
 /** A planted bug: a small change that breaks a guarantee, with the test file or search that must notice it. */
 
-export type Suite = "core" | "targeted" | "world" | "recovery" | "members" | "donors";
+export type Suite = "core" | "targeted" | "world" | "recovery" | "members" | "donors" | "locks";
 
 export interface Change {
   readonly file: string;

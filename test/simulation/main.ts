@@ -9,6 +9,7 @@ import { runCoreSchedules } from "./core-schedules-main.ts";
 import { runDonors } from "./donors/command.ts";
 import { runGuided } from "./guided.ts";
 import { runLateReplicas } from "./late-replica/command.ts";
+import { runLockSearch } from "./locks/command.ts";
 import { runMembers } from "./members/command.ts";
 import { runOverload } from "./overload/command.ts";
 import { drawOddPlan } from "./plan.ts";
@@ -38,7 +39,8 @@ const USAGE = `npm run sim -- [options]
   --members ...  the search for accepted changes of members that stop the cluster
   --donors ...   the search for plausible lies that falsify or prevent a recovery or a backup
   --late-replica ... the search for an order of messages that a slow replica gets wrong
-Each of the last eight has options of its own: add --help.`;
+  --locks ...    the search for two holders of a lock, and for waiters that never wake
+Each of the last nine has options of its own: add --help.`;
 
 /** Ways of running that have a command line of their own. */
 const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>>> = {
@@ -50,6 +52,7 @@ const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>
   "--donors": runDonors,
   "--members": runMembers,
   "--late-replica": runLateReplicas,
+  "--locks": runLockSearch,
 };
 
 const SEEDS = 1_000;

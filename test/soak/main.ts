@@ -22,6 +22,7 @@ const STAGES: Readonly<Record<string, string>> = {
   recovery: `npm run sim -- --recovery --from ${seed} --seeds 1000`,
   members: `npm run sim -- --members --from ${seed} --seeds 1000`,
   donors: `npm run sim -- --donors --from ${seed} --seeds 1000`,
+  locks: `npm run sim -- --locks --from ${seed} --seeds 1000`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
   policy: `npm run sim -- --core --random-policy --from ${seed} --seeds 1000`,
   late: `npm run sim -- --late-replica --from ${seed} --seeds 1000`,
