@@ -4,7 +4,6 @@
  *
  * Its dependencies are large, so it is a separate bundle, loaded only by `kv etcd` and `kv import --from-etcd`.
  */
-import { createServer as createHttpServer } from "node:http";
 import { Http2ServerRequest, Http2ServerResponse, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { systemClock } from "../../client/base/clock.ts";
@@ -13,7 +12,8 @@ import { limitConnections } from "../../platform/connection-alarm.ts";
 import type { MoveLeader } from "./administration.ts";
 import { type TlsFiles, tlsServer } from "./certificates.ts";
 import { grpcListener, isGrpc } from "./grpc.ts";
-import { serveHttp2 } from "./http2.ts";
+import { http1Server } from "./http1.ts";
+import { detectHttp2, Http2Sessions, serveHttp2 } from "./http2.ts";
 import { JsonServer } from "./json.ts";
 import { Leader } from "./leader.ts";
 import { followPassword, Login, type User } from "./login.ts";
@@ -47,8 +47,6 @@ export interface ApiServer {
   close(): Promise<void>;
 }
 
-/** The preface of HTTP/2. All other connections use HTTP/1.1. */
-const HTTP2_BEGINS = Buffer.from("PRI * HTTP/2");
 /**
  * Ping interval, which keeps connections open through proxies. Unanswered pings are ignored, so a busy client keeps its
  * watches; TCP keep-alive closes dead connections.
@@ -87,26 +85,19 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
   const leader = new Leader(store, clock);
   const login = new Login(options.user);
   const routes = routesOf(servicesOf(store, scheme, reports, login, options.moveLeader), leader, store, login);
-  const grpc = grpcListener(routes, address);
-  const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address);
-  // A watch's request body may stay open. Other upgrade requests, as from `curl --http2`, get a plain response.
-  const http1 = createHttpServer({ requestTimeout: 0 }, json.request);
-  const webSockets = createHttpServer(json.request).on("upgrade", json.upgrade);
+  const grpc = grpcListener(routes, address, clock);
+  const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address, clock);
+  const http1 = http1Server(json);
+  const sessions = new Http2Sessions();
   const onStream = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {
     if (isGrpc(headers)) grpc(stream, headers);
     else void json.request(new Http2ServerRequest(stream, headers, {}, []), new Http2ServerResponse(stream));
   };
   accept = (socket) =>
-    socket.once("data", (first: Buffer) => {
-      socket.pause();
-      socket.unshift(first);
-      const isHttp2 = first.subarray(0, HTTP2_BEGINS.length).equals(HTTP2_BEGINS.subarray(0, first.length));
+    detectHttp2(socket, (isHttp2) => {
       // The socket stays paused, because the HTTP/2 server itself reads the bytes that have arrived.
-      if (isHttp2) {
-        serveHttp2(socket, onStream, QUIET_MS);
-        return;
-      }
-      (/^upgrade: *websocket/im.test(first.toString("latin1")) ? webSockets : http1).emit("connection", socket);
+      if (isHttp2) return serveHttp2(socket, onStream, QUIET_MS, sessions);
+      http1.emit("connection", socket);
       socket.resume();
     });
   const disconnectAll = (): void => {
@@ -124,6 +115,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
     url: `${scheme}://${address}`,
     async close() {
       const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
+      await sessions.close(clock);
       stopFollowing?.();
       disconnectAll();
       await Promise.all([closed, store.finish(), store.watches.close()]);

@@ -1,7 +1,7 @@
 /** What a service knows about a call, whether it came by gRPC or as JSON. */
 
 export interface Call {
-  /** Aborts when the client cancels the call or loses its connection. */
+  /** Aborts when the client cancels the call or loses its connection, and at the call's deadline. */
   readonly signal: AbortSignal;
   /** The address by which the client reached the API server, such as `127.0.0.1:2379`. */
   readonly address: string;

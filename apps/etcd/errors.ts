@@ -10,6 +10,7 @@ export const status = {
   CANCELLED: 1,
   UNKNOWN: 2,
   INVALID_ARGUMENT: 3,
+  DEADLINE_EXCEEDED: 4,
   NOT_FOUND: 5,
   PERMISSION_DENIED: 7,
   RESOURCE_EXHAUSTED: 8,
@@ -66,6 +67,7 @@ export const badTransferee = etcd(status.FAILED_PRECONDITION, "bad leader transf
 export const noLeader = etcd(status.UNAVAILABLE, "no leader");
 export const stopped = etcd(status.UNAVAILABLE, "server stopped");
 export const timedOut = etcd(status.UNAVAILABLE, "request timed out");
+export const deadlineExceeded = (): EtcdError => new EtcdError(status.DEADLINE_EXCEEDED, "context deadline exceeded");
 export const clientGone = (): EtcdError => new EtcdError(status.CANCELLED, "the client has cancelled the call");
 
 /**

@@ -1,8 +1,11 @@
 /** The framing of gRPC: a flag for compression, four bytes with the length, and the message. */
 import { unzipSync } from "node:zlib";
-import { EtcdError, status } from "./errors.ts";
+import { codeOf, EtcdError, status } from "./errors.ts";
 
 const HEAD_BYTES = 5;
+const COMPRESSED = 1;
+
+export const ENCODINGS: readonly string[] = ["identity", "deflate", "gzip"];
 
 /** If the message continues in `rest`, the result is only the start of the frame. */
 export function frameOf(message: Uint8Array, rest: readonly Uint8Array[] = []): Buffer {
@@ -18,11 +21,16 @@ export function frameOf(message: Uint8Array, rest: readonly Uint8Array[] = []): 
 
 export class FrameReader {
   readonly #bytesMax: number;
+  readonly #encoding: string;
   #chunks: Buffer[] = [];
   #bytes = 0;
   #neededBytes = HEAD_BYTES;
 
-  constructor(bytesMax: number) {
+  /** `encoding` is the sender's `grpc-encoding`. @throws EtcdError if it is not supported */
+  constructor(bytesMax: number, encoding = "identity") {
+    if (!ENCODINGS.includes(encoding))
+      throw new EtcdError(status.UNIMPLEMENTED, `grpc: Decompressor is not installed for grpc-encoding "${encoding}"`);
+    this.#encoding = encoding;
     this.#bytesMax = bytesMax;
   }
 
@@ -42,7 +50,7 @@ export class FrameReader {
       this.#neededBytes = HEAD_BYTES + length;
       if (rest.length < this.#neededBytes) break;
       const message = rest.subarray(HEAD_BYTES, this.#neededBytes);
-      messages.push(rest[0] === 0 ? message : this.#unpacked(message));
+      messages.push(rest[0] === 0 ? message : this.#unpacked(rest.readUInt8(0), message));
       rest = rest.subarray(this.#neededBytes);
     }
     this.#chunks = rest.length === 0 ? [] : [rest];
@@ -50,12 +58,19 @@ export class FrameReader {
     return messages;
   }
 
-  #unpacked(message: Buffer): Buffer {
+  #unpacked(flag: number, message: Buffer): Buffer {
+    if (flag !== COMPRESSED) throw new EtcdError(status.INTERNAL, `grpc: received unexpected payload format ${flag}`);
+    if (this.#encoding === "identity")
+      throw new EtcdError(status.INTERNAL, "grpc: compressed flag set with identity or empty encoding");
     try {
       return unzipSync(message, { maxOutputLength: this.#bytesMax });
-    } catch {
-      const text = `grpc: a compressed message must use gzip or deflate, and expand to at most ${this.#bytesMax} bytes`;
-      throw new EtcdError(status.INVALID_ARGUMENT, text);
+    } catch (error) {
+      if (codeOf(error) === "ERR_BUFFER_TOO_LARGE")
+        throw new EtcdError(status.RESOURCE_EXHAUSTED, `grpc: a message may expand to at most ${this.#bytesMax} bytes`);
+      throw new EtcdError(
+        status.INTERNAL,
+        `grpc: failed to decompress the received message: ${(error as Error).message}`,
+      );
     }
   }
 }

@@ -1,24 +1,26 @@
 /** Serves the calls of services.ts as gRPC. Other streams of the same HTTP/2 connection may carry JSON. */
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { Type } from "protobufjs";
+import type { Clock, Scheduled } from "../../client/base/ports.ts";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { addressOf, type Call } from "./calls.ts";
+import { startDeadline, timeoutMsOf } from "./deadline.ts";
 import { drained } from "./drained.ts";
 import { partsOf } from "./encoded-entries.ts";
-import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";
-import { FrameReader, frameOf } from "./grpc-frames.ts";
+import { clientGone, deadlineExceeded, EtcdError, etcdErrorOf, status } from "./errors.ts";
+import { ENCODINGS, FrameReader, frameOf } from "./grpc-frames.ts";
 import { type Route, type Routes, routeOf } from "./routes.ts";
 
-const HEADERS = { ":status": 200, "content-type": "application/grpc", "grpc-accept-encoding": "identity,deflate,gzip" };
+const HEADERS = { ":status": 200, "content-type": "application/grpc", "grpc-accept-encoding": ENCODINGS.join() };
 
 export function isGrpc(headers: IncomingHttpHeaders): boolean {
   return /^application\/grpc($|[+;])/.test(headers["content-type"] ?? "");
 }
 
-export function grpcListener(routes: Routes, listening: string) {
+export function grpcListener(routes: Routes, listening: string, clock: Clock) {
   return (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {
     const call = new GrpcCall(stream, headers, listening);
-    call.serve(routes).then(
+    call.serve(routes, clock).then(
       () => call.end(null),
       (error: unknown) => call.end(etcdErrorOf(error)),
     );
@@ -31,7 +33,10 @@ class GrpcCall implements Call {
   readonly #stream: ServerHttp2Stream;
   readonly #headers: IncomingHttpHeaders;
   readonly #listening: string;
-  #signal: AbortSignal | null = null;
+  /** Created on demand, because most calls need no signal. */
+  #over: AbortController | null = null;
+  #deadline: Scheduled | null = null;
+  #expiry: EtcdError | null = null;
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, listening: string) {
     this.requiresLeader = headers.hasleader === "true";
@@ -42,12 +47,12 @@ class GrpcCall implements Call {
   }
 
   get signal(): AbortSignal {
-    if (this.#signal) return this.#signal;
-    const gone = new AbortController();
-    if (this.#isOver) gone.abort(clientGone());
-    else this.#stream.once("close", () => gone.abort(clientGone()));
-    this.#signal = gone.signal;
-    return gone.signal;
+    if (this.#over) return this.#over.signal;
+    const over = new AbortController();
+    if (this.#isOver) over.abort(this.#expiry ?? clientGone());
+    else this.#stream.once("close", () => over.abort(clientGone()));
+    this.#over = over;
+    return over.signal;
   }
 
   get address(): string {
@@ -58,21 +63,34 @@ class GrpcCall implements Call {
     return this.#stream.destroyed || this.#stream.closed || this.#stream.writableEnded;
   }
 
-  async serve(routes: Routes): Promise<void> {
+  async serve(routes: Routes, clock: Clock): Promise<void> {
     const route = routeOf(routes, this.#headers[":path"] ?? "");
     const { handler, request } = route;
+    const frames = new FrameReader(REQUEST_BYTES_MAX, this.#headers["grpc-encoding"]?.toString() || undefined);
+    const timeoutMs = timeoutMsOf(this.#headers["grpc-timeout"], status.INTERNAL);
+    if (timeoutMs !== null) this.#deadline = startDeadline(clock, timeoutMs, () => this.#expire());
+    if (this.#expiry) return;
     if (!handler.streams) {
-      this.#write(route, await handler.answer(decoded(request, await this.#onlyMessage()), this));
+      const message = await this.#onlyMessage(frames);
+      if (!this.#expiry) this.#write(route, await handler.answer(decoded(request, message), this));
       return;
     }
     const { signal, address, requiresLeader, token } = this;
     const send = async (answer: object): Promise<void> => {
       if (!this.#write(route, answer)) await drained(this.#stream, signal);
     };
-    await handler.answer(this.#requests(request), { signal, address, requiresLeader, token, send });
+    await handler.answer(this.#requests(request, frames), { signal, address, requiresLeader, token, send });
+  }
+
+  /** Answers at once, because a handler may ignore its signal. */
+  #expire(): void {
+    this.#expiry = deadlineExceeded();
+    this.end(this.#expiry);
+    this.#over?.abort(this.#expiry);
   }
 
   end(error: EtcdError | null): void {
+    this.#deadline?.cancel();
     if (this.#isOver) return;
     const stream = this.#stream;
     const outcome = error
@@ -94,8 +112,7 @@ class GrpcCall implements Call {
     return hasRoom;
   }
 
-  #onlyMessage(): Promise<Buffer> {
-    const frames = new FrameReader(REQUEST_BYTES_MAX);
+  #onlyMessage(frames: FrameReader): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       const stream = this.#stream;
       const ended = (): void => reject(new EtcdError(status.INTERNAL, "grpc: the call has no request"));
@@ -107,14 +124,13 @@ class GrpcCall implements Call {
         } catch (error) {
           reject(error);
         }
-        stream.off("data", take).off("end", ended);
+        stream.off("data", take).off("end", ended).off("close", ended);
       };
-      stream.on("data", take).on("end", ended);
+      stream.on("data", take).on("end", ended).on("close", ended);
     });
   }
 
-  async *#requests(type: Type): AsyncGenerator<never> {
-    const frames = new FrameReader(REQUEST_BYTES_MAX);
+  async *#requests(type: Type, frames: FrameReader): AsyncGenerator<never> {
     // Without `destroyOnReturn: false`, no answer could be sent after the client's last request.
     for await (const chunk of this.#stream.iterator({ destroyOnReturn: false })) {
       for (const message of frames.push(chunk)) yield decoded(type, message);

@@ -4,14 +4,23 @@
  * By default, Node.js closes a connection after 1,000 RST_STREAM frames, to defend public servers against rapid resets.
  * gRPC sends one for each cancelled call and expired deadline, and this server's clients are trusted anyway.
  */
-import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
+import {
+  constants,
+  createServer,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from "node:http2";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
+import type { Clock } from "../../client/base/ports.ts";
 import { awaitFirstCall } from "./first-call.ts";
 import { FrameFilter } from "./frame-filter.ts";
 
 type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
+/** The start of the preface. All other connections use HTTP/1.1. */
+const HTTP2_BEGINS = "PRI * HTTP/2";
 const UNLIMITED = 2 ** 32 - 1;
 /** Fits the largest request. HTTP/2's default window would allow only 64 KiB per round trip. */
 const WINDOW_BYTES = 2 * 1024 * 1024;
@@ -25,8 +34,56 @@ const OPTIONS = {
 const [MAJOR = 0, MINOR = 0] = process.versions.node.split(".").map(Number);
 const HAS_RESET_OPTIONS = MAJOR > 22 || (MAJOR === 22 && MINOR >= 10);
 
+/** How long accepted calls may go on after GOAWAY. Watches never end, so they delay a stop by this much. */
+const GRACE_MS = 1_000;
+
+/** The open connections, for a graceful stop. */
+export class Http2Sessions {
+  readonly #open = new Set<ServerHttp2Session>();
+  /** Set once the server stops. */
+  #onAllClosed: (() => void) | null = null;
+
+  add(session: ServerHttp2Session): void {
+    this.#open.add(session);
+    session.once("close", () => {
+      this.#open.delete(session);
+      if (this.#open.size === 0) this.#onAllClosed?.();
+    });
+    if (this.#onAllClosed) session.close();
+  }
+
+  /**
+   * Sends GOAWAY, which tells clients what they may repeat elsewhere, and refuses further calls. The caller must then
+   * destroy the remaining sockets. Resetting their streams instead would look like a cancellation, which ends a watch.
+   */
+  async close(clock: Clock): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const timer = clock.after(GRACE_MS, resolve);
+      this.#onAllClosed = () => {
+        timer.cancel();
+        resolve();
+      };
+      if (this.#open.size === 0) this.#onAllClosed();
+      for (const session of this.#open) session.close();
+    });
+  }
+}
+
+/** Reads until the protocol is clear. `serve` gets the socket paused, with all bytes unread. */
+export function detectHttp2(socket: Duplex, serve: (isHttp2: boolean) => void): void {
+  let bytes = Buffer.alloc(0);
+  const read = (chunk: Buffer): void => {
+    bytes = Buffer.concat([bytes, chunk]);
+    const begin = bytes.toString("latin1", 0, HTTP2_BEGINS.length);
+    if (begin !== HTTP2_BEGINS && HTTP2_BEGINS.startsWith(begin)) return;
+    socket.off("data", read).pause().unshift(bytes);
+    serve(begin === HTTP2_BEGINS);
+  };
+  socket.on("data", read);
+}
+
 /** Serves one connection. The socket must be paused, with the client's preface unread. */
-export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: number): void {
+export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: number, sessions: Http2Sessions): void {
   const server = createServer(OPTIONS);
   server.on("stream", (stream, headers) => {
     stream.on("error", () => undefined);
@@ -36,6 +93,7 @@ export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: num
     session.setLocalWindowSize(2 * WINDOW_BYTES);
     const timer = setInterval(() => session.destroyed || session.ping(() => undefined), pingMs);
     session.once("close", () => clearInterval(timer));
+    sessions.add(session);
   });
   const serve = (needsFilter: boolean): void =>
     void server.emit("connection", needsFilter ? filterFrames(socket, server) : socket);

@@ -6,9 +6,11 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:ht
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Duplex, Writable } from "node:stream";
 import { createWebSocketStream, WebSocketServer } from "ws";
+import type { Clock, Scheduled } from "../../client/base/ports.ts";
 import { addressOf, type StreamCall } from "./calls.ts";
+import { startDeadline, timeoutMsOf } from "./deadline.ts";
 import { drained } from "./drained.ts";
-import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";
+import { clientGone, deadlineExceeded, EtcdError, etcdErrorOf, status } from "./errors.ts";
 import { JSON_BYTES_MAX, jsonOf, requestsIn } from "./json-messages.ts";
 import type { Monitoring, Page } from "./monitoring.ts";
 import { type Route, type Routes, routeOf } from "./routes.ts";
@@ -85,6 +87,7 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
   [status.RESOURCE_EXHAUSTED]: 429,
   [status.UNIMPLEMENTED]: 501,
   [status.UNAVAILABLE]: 503,
+  [status.DEADLINE_EXCEEDED]: 504,
 };
 
 const JSON_TYPE = { "content-type": "application/json" };
@@ -93,18 +96,21 @@ export class JsonServer {
   readonly #routes: Routes;
   readonly #monitoring: Monitoring;
   readonly #listening: string;
+  readonly #clock: Clock;
   readonly #webSockets = new WebSocketServer({ noServer: true, maxPayload: JSON_BYTES_MAX });
 
-  constructor(routes: Routes, monitoring: Monitoring, listening: string) {
+  constructor(routes: Routes, monitoring: Monitoring, listening: string, clock: Clock) {
     this.#routes = routes;
     this.#monitoring = monitoring;
     this.#listening = listening;
+    this.#clock = clock;
   }
 
   readonly request = async (request: Request, given: ServerResponse | Http2ServerResponse): Promise<void> => {
     const response: Response = given;
     // Must precede the first `await`, because the client may have disconnected by then.
-    const call = this.#callOf(request, response);
+    const over = new AbortController();
+    const call = this.#callOf(request, response, over);
     try {
       const { path, query } = targetOf(request);
       const page = await this.#monitoring.page(path, query);
@@ -114,8 +120,11 @@ export class JsonServer {
         return end(response, { code: 405, body: { error: "use POST", message: "use POST" } });
       const body = request.iterator({ destroyOnReturn: false });
       // A unary response has a Content-Length, which simple clients need.
-      const send = route.handler.streams ? call.send : async (json: object) => end(response, { code: 200, body: json });
-      await answer(route, body, { ...call, send });
+      const sendWhole = async (json: object): Promise<void> => {
+        if (!over.signal.aborted) end(response, { code: 200, body: json });
+      };
+      const send = route.handler.streams ? call.send : sendWhole;
+      await this.#untilDeadline(request, over, () => answer(route, body, { ...call, send }));
       if (!response.writableEnded) response.end();
     } catch (error) {
       if (response.headersSent) response.end(streamFailure(error));
@@ -132,7 +141,9 @@ export class JsonServer {
       this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => {
         const stream = createWebSocketStream(webSocket, { decodeStrings: false }).on("error", () => undefined);
         webSocket.once("close", () => stream.destroy());
-        answer(route, stream.iterator({ destroyOnReturn: false }), this.#callOf(request, stream)).then(
+        const over = new AbortController();
+        const call = this.#callOf(request, stream, over);
+        this.#untilDeadline(request, over, () => answer(route, stream.iterator({ destroyOnReturn: false }), call)).then(
           () => stream.end(),
           (error: unknown) => stream.end(streamFailure(error)),
         );
@@ -150,10 +161,25 @@ export class JsonServer {
     return routeOf(this.#routes, `/${names.join("/")}`);
   }
 
-  #callOf({ headers }: Request, output: Writable | Response): StreamCall<object> {
-    const gone = new AbortController();
-    output.once("close", () => gone.abort(clientGone()));
-    const { signal } = gone;
+  /** Rejects at the deadline, even if the handler ignores its signal. */
+  async #untilDeadline({ headers }: Request, over: AbortController, serve: () => Promise<void>): Promise<void> {
+    const timeoutMs = timeoutMsOf(headers["grpc-timeout"], status.INVALID_ARGUMENT);
+    if (timeoutMs === null) return await serve();
+    let deadline: Scheduled | undefined;
+    await new Promise<void>((resolve, reject) => {
+      deadline = startDeadline(this.#clock, timeoutMs, () => {
+        const expiry = deadlineExceeded();
+        reject(expiry);
+        over.abort(expiry);
+      });
+      if (!over.signal.aborted) serve().then(resolve, reject);
+      else reject(over.signal.reason);
+    }).finally(() => deadline?.cancel());
+  }
+
+  #callOf({ headers }: Request, output: Writable | Response, over: AbortController): StreamCall<object> {
+    output.once("close", () => over.abort(clientGone()));
+    const { signal } = over;
     return {
       signal,
       address: addressOf((headers[":authority"] as string | undefined) ?? headers.host, this.#listening),
@@ -186,7 +212,11 @@ async function answer(route: Route, body: AsyncIterable<Uint8Array>, call: Strea
   if (handler.streams) {
     return handler.answer(requests, { ...call, send: (each) => call.send({ result: jsonOf(response, each) }) });
   }
-  for await (const first of requests) return call.send(jsonOf(response, await handler.answer(first, call)));
+  for await (const first of requests) {
+    // The body has arrived after the deadline, so the client was told that the call has failed.
+    if (call.signal.reason?.code === status.DEADLINE_EXCEEDED) return;
+    return call.send(jsonOf(response, await handler.answer(first, call)));
+  }
 }
 
 function end(response: Response, { code, body }: Page): void {

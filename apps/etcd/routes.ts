@@ -67,7 +67,8 @@ function guarded(
   counts: Counts,
   failureOf: (error: unknown) => EtcdError,
 ): Handler {
-  const counted = async <T>({ requiresLeader, token }: Call, answer: () => Promise<T>): Promise<T> => {
+  const counted = async <T>(call: Call, answer: () => Promise<T>): Promise<T> => {
+    const { requiresLeader, token } = call;
     counts.started++;
     let code: number = status.OK;
     try {
@@ -76,6 +77,8 @@ function guarded(
       return await answer();
     } catch (error) {
       code = failureOf(error).code;
+      // The SDK reports every abort alike, but the signal tells a deadline from a cancellation.
+      if (code === status.CANCELLED && call.signal.reason instanceof EtcdError) code = call.signal.reason.code;
       throw error;
     } finally {
       counts.ended.set(code, (counts.ended.get(code) ?? 0) + 1);

@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, Socket } from "node:net";
 import { join } from "node:path";
+import { Client, credentials } from "@grpc/grpc-js";
 import { expect, onTestFinished, test } from "vitest";
 import { type ApiServer, serveEtcd } from "../../../../apps/etcd/api-server.ts";
 import { type TlsFiles, tlsServer } from "../../../../apps/etcd/certificates.ts";
@@ -71,6 +72,20 @@ test("the etcd API server shuts down while a connection has not begun its TLS ha
   const closed = server.close();
   await expect.poll(() => silent.destroyed, { timeout: 10_000 }).toBe(true);
   await closed;
+});
+
+test("the etcd API server sends GOAWAY when it stops, and a gRPC client finds its watch UNAVAILABLE", async () => {
+  const server = await serve();
+  const session = connectHttp2(server.url).on("error", () => undefined);
+  const client = new Client(new URL(server.url).host, credentials.createInsecure());
+  onTestFinished(() => client.close());
+  const same = (bytes: Buffer): Buffer => bytes;
+  const watch = client.makeBidiStreamRequest("/etcdserverpb.Watch/Watch", same, same);
+  // A create_request for the key "a".
+  watch.write(Buffer.from([0x0a, 3, 0x0a, 1, 0x61]));
+  await Promise.all([once(watch, "data"), once(session.request({ ":path": "/livez" }).resume(), "close")]);
+  const [[error]] = await Promise.all([once(watch, "error"), once(session, "goaway"), server.close()]);
+  expect(error.code).toBe(status.UNAVAILABLE);
 });
 
 test("the etcd API's TLS server closes a connection whose handshake has timed out", () => {

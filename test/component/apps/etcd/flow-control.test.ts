@@ -5,7 +5,7 @@ import { connect, createServer as createHttp2Server, type Http2Session } from "n
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { EtcdClient } from "../../../../apps/etcd/client.ts";
-import { serveHttp2 } from "../../../../apps/etcd/http2.ts";
+import { Http2Sessions, serveHttp2 } from "../../../../apps/etcd/http2.ts";
 import { ALL_KEYS } from "../../../../apps/etcd/key-range.ts";
 import { eventually } from "../../../support/eventually.ts";
 
@@ -26,7 +26,9 @@ function expectWindows(session: Http2Session, bytes: number): Promise<void> {
 }
 
 test("the etcd API server opens HTTP/2 flow-control windows that fit the largest request (1.5 MiB)", async () => {
-  const server = createServer({ pauseOnConnect: true }, (socket) => serveHttp2(socket, () => undefined, 60_000));
+  const server = createServer({ pauseOnConnect: true }, (socket) =>
+    serveHttp2(socket, () => undefined, 60_000, new Http2Sessions()),
+  );
   await expectWindows(connect(await urlOf(server)), 1.5 * MIB);
 });
 

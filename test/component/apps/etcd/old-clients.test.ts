@@ -5,7 +5,7 @@ import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { awaitFirstCall } from "../../../../apps/etcd/first-call.ts";
-import { serveHttp2 } from "../../../../apps/etcd/http2.ts";
+import { Http2Sessions, serveHttp2 } from "../../../../apps/etcd/http2.ts";
 import {
   callTwice,
   DATA,
@@ -43,6 +43,7 @@ test("the etcd API server answers the calls of the Go client 3.5.0", async () =>
         answer(stream);
       },
       60_000,
+      new Http2Sessions(),
     ),
   );
   expect(await callTwice(socket, OLD_AUTHORITY)).toEqual([DATA, DATA]);

@@ -1,9 +1,10 @@
 /** Request encodings: JSON and gRPC frames. */
 import { Readable } from "node:stream";
-import { gzipSync } from "node:zlib";
+import { deflateSync, gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { loadDefinitions } from "../../../../apps/etcd/definitions/load.ts";
+import { status } from "../../../../apps/etcd/errors.ts";
 import { FrameReader, frameOf } from "../../../../apps/etcd/grpc-frames.ts";
 import { jsonOf, requestsIn } from "../../../../apps/etcd/json-messages.ts";
 
@@ -106,7 +107,25 @@ test("the etcd API decodes gRPC frames however the byte stream is split", () => 
 
 test("the etcd API's gRPC message size limit also applies after decompression", () => {
   const packed = (bytes: number): Buffer => frameOf(gzipSync(Buffer.alloc(bytes))).fill(1, 0, 1);
-  expect(new FrameReader(100).push(packed(100))).toEqual([Buffer.alloc(100)]);
-  expect(() => new FrameReader(100).push(packed(101))).toThrow("at most 100 bytes");
+  expect(new FrameReader(100, "gzip").push(packed(100))).toEqual([Buffer.alloc(100)]);
+  expect(() => new FrameReader(100, "gzip").push(packed(101))).toThrow("at most 100 bytes");
   expect(() => new FrameReader(100).push(frameOf(Buffer.alloc(101)).subarray(0, 5))).toThrow("larger than max");
+});
+
+test("the etcd API reads a gRPC message that is compressed with deflate", () => {
+  const frame = frameOf(deflateSync("text")).fill(1, 0, 1);
+  expect(new FrameReader(100, "deflate").push(frame)).toEqual([Buffer.from("text")]);
+});
+
+test.for([
+  ["an unknown encoding", "UNIMPLEMENTED", "snappy", 1, gzipSync("text")],
+  ["an unknown encoding that it does not use", "UNIMPLEMENTED", "snappy", 0, Buffer.from("text")],
+  ["the flag for compression, but no encoding", "INTERNAL", undefined, 1, gzipSync("text")],
+  ["the flag for compression, and the encoding identity", "INTERNAL", "identity", 1, gzipSync("text")],
+  ["an unknown flag", "INTERNAL", "gzip", 2, gzipSync("text")],
+  ["damaged compressed data", "INTERNAL", "gzip", 1, Buffer.from("text")],
+  ["too many bytes after decompression", "RESOURCE_EXHAUSTED", "gzip", 1, gzipSync(Buffer.alloc(101))],
+] as const)("a gRPC message with %s gets the status %s", ([, name, encoding, flag, message]) => {
+  const read = (): Buffer[] => new FrameReader(100, encoding).push(frameOf(message).fill(flag, 0, 1));
+  expect(read).toThrow(expect.objectContaining({ code: status[name] }));
 });
