@@ -10,6 +10,7 @@ import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { ConfigExport } from "../import/config-export.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
+import { LeaseGuard } from "../import/config-leases.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
@@ -40,7 +41,7 @@ interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlag
   readonly formerView?: true;
 }
 
-interface ExportOptions extends RangeBounds, Omit<ConfigExport, "format" | "prefix"> {
+interface ExportOptions extends RangeBounds, Omit<ConfigExport, "format" | "prefix" | "cluster"> {
   readonly consistency: Consistency;
   readonly revision?: bigint;
   readonly marks: boolean;
@@ -126,7 +127,8 @@ export function importCommand(io: Io): Command {
           "An invalid line, or an export that lacks lines, gives exit code 2. A file is checked before anything is written; from stdin or a\n" +
           "pipe, the earlier records remain written. --timeout limits each put (default: 15s).\n" +
           "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written; a list, a null or an\n" +
-          "empty object is stored as JSON text. The whole file is checked before anything is written.\n" +
+          "empty object is stored as JSON text. The whole file is checked before anything is written. Keys of locks are left alone. So are\n" +
+          "keys with a lease, unless you give --ttl or --keep-ttl; a different value for one is refused (exit code 2).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
           "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. Unless the cluster is new\n" +
@@ -156,7 +158,8 @@ export function importCommand(io: Io): Command {
       const run = async (kv: BytesKv): Promise<Imported> => {
         const arrival = new Arrival(kv, io, { ...options, leasedKeys });
         const imported = await copy(kv, arrival).finally(() => arrival.tellLeftOut());
-        return { ...imported, leftOut: arrival.leftOut.count, ...(arrival.incomplete ? { incomplete: true } : {}) };
+        const leftOut = arrival.leftOut.count + (imported.leftOut ?? 0);
+        return { ...imported, leftOut, ...(arrival.incomplete ? { incomplete: true } : {}) };
       };
       const imported = await withKv(globals, io, run, { timeoutMs: IMPORT_TIMEOUT_MS }).catch((error: unknown) => {
         throw withLoadingCommands(error, { io, command, file });
@@ -202,18 +205,20 @@ async function fileCopy(
   // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
   const source = await openInput(file, options, { globals, io });
-  return (kv, arrival) => {
+  return async (kv, arrival) => {
     const { expectRevision: onEtcdRevision, deletesHistory, note, omit } = arrival;
     const target: ImportTarget = {
       put: (key, value, own) =>
-        kv.put(key, value, { ...expiryOf(options), ttl: own?.ttl ?? options.ttl }).catch(async (error: unknown) => {
-          // An append rule forbids the rewrite, so an interrupted import could otherwise never be completed.
-          const stored =
-            isForbidden(error) &&
-            (own?.ttl ?? options.ttl) === undefined &&
-            (await kv.get(key, { timeLeft: true }).catch(() => null));
-          if (!stored || stored.timeLeftMs !== null || !sameBytes(stored.value, value)) throw error;
-        }),
+        kv
+          .put(key, value, { ...own, ...expiryOf(options), ttl: own?.ttl ?? options.ttl })
+          .catch(async (error: unknown) => {
+            // An append rule forbids the rewrite, so an interrupted import could otherwise never be completed.
+            const stored =
+              isForbidden(error) &&
+              (own?.ttl ?? options.ttl) === undefined &&
+              (await kv.get(key, { timeLeft: true }).catch(() => null));
+            if (!stored || stored.timeLeftMs !== null || !sameBytes(stored.value, value)) throw error;
+          }),
       outcome: (...request) => kv.outcome(...request),
     };
     const mayHaveValue = (key: Uint8Array): Promise<boolean> =>
@@ -221,7 +226,9 @@ async function fileCopy(
         (entry) => entry !== null && entry.value.length > 0,
         (error: unknown) => isForbidden(error) || Promise.reject(error),
       );
-    return source(
+    const writesLeased = (options.ttl ?? options.keepTtl) !== undefined;
+    const guard = options.format && new LeaseGuard(kv, { writesLeased });
+    const count = await source(
       {
         deletesHistory,
         mayHaveValue,
@@ -230,10 +237,20 @@ async function fileCopy(
         omit,
         allowEmptyValues: options.allowEmptyValues,
         keepsLeased: keepsLeased(options),
+        checkSettings: guard?.check,
       },
       (groups) =>
-        importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
+        importRecords(
+          guard?.guarded(target) ?? target,
+          arrival.withoutLeases(groups),
+          progressOn(io, { label: "imported", unit: "records" }),
+        ),
     );
+    if (!guard) return count;
+    await guard.confirm();
+    const { leftAlone } = guard;
+    if (leftAlone.count > 0) note(`skipped ${leftAlone} of locks, or with a lease and the same value`);
+    return { ...count, leftOut: leftAlone.count };
   };
 }
 
@@ -303,7 +320,7 @@ export function exportCommand(io: Io): Command {
     .addOption(
       new Option(
         "--leased-keys <how>",
-        "with --format, leave out keys that expire, or write them like the others",
+        "with --format, leave out keys that expire (default), or write them like the others",
       ).choices(["skip", "permanent"]),
     )
     .option(
@@ -333,7 +350,7 @@ export function exportCommand(io: Io): Command {
           "fit the format, nothing is written. --nested splits the names at each /, and turns the JSON text that kv import stores back\n" +
           "into lists, null and empty objects; other values are strings. It refuses a key a together with a key a/b.\n" +
           "--format env refuses lines that a shell, Docker or python-dotenv would execute or misread. Never source what others can write.\n" +
-          "With --format, the exit code is 1 if there are no settings.",
+          "With --format, keys of locks are always left out, and the exit code is 1 if there are no settings.",
         examples: [
           "kv export > backup.jsonl",
           "kv export --prefix shop/ --revision 12",
@@ -355,9 +372,10 @@ export function exportCommand(io: Io): Command {
       const prefix = "prefix" in range ? range.prefix : EMPTY;
       const write = async (kv: BytesKv): Promise<void> => {
         const records = entriesWithLeases(kv, { ...range, consistency, revision });
-        if (format)
-          await (await import("../import/config-export.ts")).writeConfig(io, records, { ...options, format, prefix });
-        else if (options.marks) await writeLines(io, markedLines(records, prefix), (line) => line);
+        if (format) {
+          const { writeConfig } = await import("../import/config-export.ts");
+          await writeConfig(io, records, { ...options, format, prefix, cluster: kv.view.cluster });
+        } else if (options.marks) await writeLines(io, markedLines(records, prefix), (line) => line);
         else await writeLines(io, records, recordLine);
       };
       await withKv(globals, io, write, { consistency });

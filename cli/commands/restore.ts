@@ -75,7 +75,8 @@ export function restoreCommand(io: Io): Command {
           "without the marks of kv export, or by a configuration whose last line is unfinished, it needs --delete-missing.\n" +
           "So does a revision at which the prefix had no keys. With --format, it refuses a file without settings, one that would replace\n" +
           "all keys with others, and, without --keep-new, a prefix that ends in a letter or digit (exit code 2).\n" +
-          "Keys that had a lease, and new keys that have one, are left alone. The earlier values must fit in memory.",
+          "Keys that had a lease, and new keys that have one, are left alone. With --format, so are keys of locks and all keys that have a\n" +
+          "lease; a different value for one of the latter is refused (exit code 2). The earlier values must fit in memory.",
         json:
           'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}; ' +
           '"forbidden":1 if changes were skipped; "incomplete":true if --allow-incomplete was needed',
@@ -143,7 +144,10 @@ async function restore(
   const { standingOf } = await import("../restore/standing.ts");
   const note = (text: string): void => writeErr(io, `kv: ${text}\n`);
 
-  const wanted = await planOf(kv, prefix, earlier.values, keepsNew(options));
+  const wanted = await planOf(kv, prefix, earlier.values, {
+    keepsNew: keepsNew(options),
+    isConfiguration: earlier.isConfiguration,
+  });
   const { doubtful, space, party, isOwned, ...standing } = await standingOf(kv, wanted.changes);
   const forbidden = new Map([...standing.forbidden, ...(options.skipForbidden ? doubtful : [])]);
   const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;

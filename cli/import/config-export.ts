@@ -1,21 +1,24 @@
 /**
  * `kv export --format`. Guarantees:
  * - All settings are checked before the first is written.
+ * - No key of a lock is written, and by default none that expires.
  * - Importing an export under the same prefix gives the same keys and values, unless it is written without quotes.
  */
-import { textOf, utf8 } from "../../protocol/base/bytes.ts";
+import { type Digest, textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
-import { asciiJson, type Io, writeOut } from "../terminal/io.ts";
+import { asciiJson, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { formatEnvLine } from "./config-env.ts";
 import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, type Setting, TOO_LARGE } from "./config-formats.ts";
 import { nestedJson, nestedYaml, quotedYaml } from "./config-nested.ts";
 import { checkEnv, type EnvOptions } from "./env-hazards.ts";
+import { isLockKey } from "./lock-keys.ts";
 import { NamedKeys } from "./named-keys.ts";
 
 export interface ConfigExport extends ConfigOptions, EnvOptions {
-  /** The file cannot say that a key expires. Without a choice, such a key is refused. */
+  readonly cluster: Digest;
+  /** The file cannot say that a key expires. Without a choice, such a key is skipped with a note. */
   readonly leasedKeys?: "skip" | "permanent" | undefined;
   /** Has no effect on `env`. */
   readonly nested?: boolean | undefined;
@@ -34,12 +37,13 @@ const WRITERS: Record<ConfigFormat, (settings: readonly Setting[], options: Conf
 
 /** @throws CommandExit (usage, not found) */
 export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, options: ConfigExport): Promise<void> {
-  const { format, prefix, leasedKeys } = options;
+  const { format, prefix, leasedKeys, cluster } = options;
   const settings: Setting[] = [];
   const leased = new NamedKeys();
   let bytes = 0;
   try {
     for await (const record of records) {
+      if (isLockKey(cluster, record)) continue;
       if (record.lease !== undefined && leasedKeys !== "permanent") {
         leased.add(record.key);
         continue;
@@ -49,7 +53,7 @@ export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, opti
       settings.push(decodeSetting(record, prefix));
     }
     if (leased.count > 0 && leasedKeys === undefined)
-      throw new LineError(`the file cannot record that ${leased} will expire; add --leased-keys skip or permanent`);
+      writeErr(io, `kv: skipped ${leased} with a lease or TTL; --leased-keys permanent exports such keys too\n`);
     if (settings.length === 0) {
       const where = prefix.length === 0 ? "in the cluster" : `under ${printable(prefix)}; check --prefix`;
       throw new CommandExit(EXIT.NOT_FOUND, `not found: there are no settings ${where}`);

@@ -4,7 +4,7 @@
  * - A file is read or refused within a heap of 256 MiB.
  */
 import { Readable } from "node:stream";
-import { concat, textOf } from "../../protocol/base/bytes.ts";
+import { concat, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { exactFileText } from "../../protocol/config/file-text.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { checkedRecord, type KeyValue, LineError, part } from "../input/jsonl.ts";
@@ -52,7 +52,7 @@ export async function openConfig(io: Io, file: string, options: ConfigOptions): 
     throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
   };
   const early = isStdin(file) ? null : await readConfig(io, file, options).catch(refuse);
-  return async ({ note, omit, mayHaveValue }, use) => {
+  return async ({ note, omit, mayHaveValue, checkSettings }, use) => {
     const { settings, notes, openKey } = early ?? (await readConfig(io, file, options).catch(refuse));
     try {
       if (settings.size === 0) omit("the input has no settings");
@@ -60,8 +60,9 @@ export async function openConfig(io: Io, file: string, options: ConfigOptions): 
       refuse(error);
     }
     if (openKey && (await mayHaveValue?.(openKey))) refuse(new LineError(emptiedText(openKey)));
+    const leftOut = await checkSettings?.(groupsOf(settings, options.prefix)).catch(refuse);
     for (const text of notes) note(text);
-    return await use(groupsOf(settings, options.prefix));
+    return await use(groupsOf(settings, options.prefix, leftOut));
   };
 }
 
@@ -69,11 +70,16 @@ export function emptiedText(openKey: Uint8Array): string {
   return `the last line may be cut short, and would empty ${printable(openKey)}; if you mean that, end it with a newline`;
 }
 
-async function* groupsOf(settings: Config["settings"], prefix: Uint8Array): AsyncGenerator<RecordGroup> {
+async function* groupsOf(
+  settings: Config["settings"],
+  prefix: Uint8Array,
+  leftOut?: ReadonlySet<string>,
+): AsyncGenerator<RecordGroup> {
   let records: KeyValue[] = [];
   let count = 0;
   for (const setting of settings) {
-    records.push(encodeSetting(setting, prefix));
+    const record = encodeSetting(setting, prefix);
+    if (!leftOut?.has(latin1(record.key))) records.push(record);
     if (++count % GROUP_RECORDS !== 0 && count < settings.size) continue;
     yield { records, share: count / settings.size };
     records = [];

@@ -52,6 +52,8 @@ export interface FileEvents {
   readonly deletesHistory?: () => Promise<boolean>;
   /** False if the cluster is known to have no value for the key, or an empty one. */
   readonly mayHaveValue?: (key: Uint8Array) => Promise<boolean>;
+  /** Gets all settings of a configuration before the first write, and returns the keys to leave out, as latin1. */
+  readonly checkSettings?: ((groups: AsyncIterable<RecordGroup>) => Promise<ReadonlySet<string>>) | undefined;
 }
 
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;

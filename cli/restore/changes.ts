@@ -7,6 +7,8 @@ import { bytesOf, concat, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
+import { isLockKey } from "../import/lock-keys.ts";
+import { NamedKeys } from "../import/named-keys.ts";
 import { awaitsHistory } from "../import/records.ts";
 import { printable } from "../terminal/text.ts";
 
@@ -32,8 +34,13 @@ export interface Plan {
   /** Sorted by key. */
   readonly changes: readonly Change[];
   readonly unchanged: number;
-  /** Keys that are left alone because they had a lease, or are new and have one. */
+  /**
+   * Keys that are left alone because they had a lease, or are new and have one. For a configuration: that have one, or
+   * belong to a lock.
+   */
   readonly leased: number;
+  /** Those of them for which a configuration has another value. */
+  readonly blocked: NamedKeys;
   /** Keys that both states have. */
   readonly shared: number;
 }
@@ -43,24 +50,32 @@ export async function planOf(
   kv: BytesKv,
   prefix: Uint8Array,
   earlier: EarlierValues,
-  keepsNew: boolean,
+  { keepsNew, isConfiguration }: { readonly keepsNew: boolean; readonly isConfiguration?: boolean | undefined },
 ): Promise<Plan> {
   const changes: Change[] = [];
   let [unchanged, leased, shared] = [0, 0, 0];
+  const blocked = new NamedKeys();
+  const isLock = (key: Uint8Array, lease?: string) => isConfiguration && isLockKey(kv.view.cluster, { key, lease });
   for await (const { key, value: now, lease, modRevision, writer } of entriesWithLeases(kv, { prefix, stamps: true })) {
     const value = earlier.get(latin1(key));
-    if (earlier.delete(latin1(key))) shared++;
+    const isShared = earlier.delete(latin1(key));
+    if (isLock(key, lease)) {
+      leased++;
+      continue;
+    }
+    if (isShared) shared++;
+    if (isConfiguration && lease && value && Buffer.compare(value, now) !== 0) blocked.add(key);
     const present = { revision: modRevision, valueBytes: now.length, writer };
-    if (value === null || (value === undefined && lease)) leased++;
+    if (value === null || (lease && (value === undefined || isConfiguration))) leased++;
     else if (value === undefined ? keepsNew : !lease && Buffer.compare(value, now) === 0) unchanged++;
     else changes.push({ type: value ? "change" : "delete", key, value: value ?? null, present });
   }
   for (const [key, value] of earlier) {
-    if (value) changes.push({ type: "create", key: bytesOf(key), value, present: null });
+    if (value && !isLock(bytesOf(key))) changes.push({ type: "create", key: bytesOf(key), value, present: null });
     else leased++;
   }
   earlier.clear();
-  return { changes: changes.sort((a, b) => Buffer.compare(a.key, b.key)), unchanged, leased, shared };
+  return { changes: changes.sort((a, b) => Buffer.compare(a.key, b.key)), unchanged, leased, blocked, shared };
 }
 
 /** Divides the changes into transactions, in their order. */

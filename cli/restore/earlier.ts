@@ -99,7 +99,7 @@ export async function earlierFile(
 /** @throws CommandExit (usage) unless the source justifies the plan */
 export function judgeSource(
   { lack, doubt, isConfiguration, emptied }: Earlier,
-  { changes, shared }: Plan,
+  { changes, shared, blocked }: Plan,
   consent: Consent,
 ): void {
   const deleted = new NamedKeys();
@@ -112,6 +112,10 @@ export function judgeSource(
     throw refusal(lack, "use a complete source, or add --allow-incomplete to restore what it has, and delete nothing");
   if (emptied && changes.some(({ key, present }) => present?.valueBytes && sameBytes(key, emptied.key)))
     throw usageError(`${emptied.text}; nothing was changed`);
+  if (blocked.count > 0) {
+    const todo = "remove such settings from the file, or first make their keys permanent with kv put";
+    throw usageError(`the file would change ${blocked} with a lease or TTL; ${todo}; nothing was changed`);
+  }
   if (deleted.count === 0) return;
   if (isConfiguration && shared === 0) {
     throw refusal(

@@ -7,6 +7,7 @@ import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-com
 import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
 import type { Entry, GetOptions, HistoryOptions, HistoryState, Key, ReadOptions } from "../base/kv-types.ts";
 import { expected, refusal, unexpected } from "../base/results.ts";
+import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
 import { entryOf, ownersOf, withWriter } from "./decoding.ts";
@@ -62,10 +63,10 @@ export function getEntry<T>(
   commands: Commands,
   scope: Scope<T>,
   key: Key,
-  options: GetOptions,
+  options: GetOptions & LeaseOption,
 ): Promise<Entry<T> | null> {
   const get = () => ({ type: "get", key: scope.key(key) }) as const;
-  const addsFields = options.stamps || options.owner || options.timeLeft;
+  const addsFields = options.stamps || options.owner || options.timeLeft || options[WITH_LEASES];
   if (options.revision === undefined && !addsFields && options.onInvalid === undefined) {
     return commands.read(options, get, (result, command) => foundOf(scope, key, command.key, result));
   }

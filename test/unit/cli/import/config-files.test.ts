@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { writeConfig } from "../../../../cli/import/config-export.ts";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../../../../cli/import/config-formats.ts";
-import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+import { type Digest, EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newCluster } from "../commands/fake-cluster.ts";
 import { testIo } from "../streams.ts";
@@ -57,6 +57,7 @@ describe.for(CONFIG_FORMATS)("a configuration in the format %s", (format) => {
       const io = testIo();
       const written = writeConfig(io, Readable.from([{ key: utf8(name), value: utf8(value) }]), {
         format,
+        cluster: "" as Digest,
         prefix: EMPTY,
         allowNames: ["a.b"],
       });
@@ -185,17 +186,18 @@ test.for(['{"port":1}', '{"header":"Welcome"}', '{"count":0,"port":1}'])(
   },
 );
 
-test("an export writes nothing if a key does not fit, or expires", async () => {
+test("an export writes nothing if a key does not fit, and leaves out one that expires", async () => {
   const { kv } = newCluster(LEVEL_NEWEST);
   await kv("import - --format env --prefix a/ --ttl 60", "b=1");
   await kv("import -", '{"key":"z","valueBase64":"/w=="}\n{"key":"a/c","value":"2"}');
   for (const [flags, why] of [
     ["json", "not UTF-8"],
-    ["env --prefix a/", "1 key (a/b) will expire"],
     ["env --prefix a --leased-keys skip", "not a valid name"],
     ["yaml --prefix a/c", "no name"],
   ] as const)
     expect(await kv(`export --format ${flags}`)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(why) });
-  expect((await kv("export --format env --prefix a/ --leased-keys skip")).out).toBe("c=2\n");
+  const noted = { code: 0, out: "c=2\n", err: expect.stringContaining("skipped 1 key (a/b) with a lease") };
+  expect(await kv("export --format env --prefix a/")).toMatchObject(noted);
+  expect(await kv("export --format env --prefix a/ --leased-keys skip")).toMatchObject({ out: "c=2\n", err: "" });
   expect((await kv("export --format env --prefix a/ --leased-keys permanent")).out).toBe("b=1\nc=2\n");
 });

@@ -16,7 +16,7 @@ import { id, LONER, offer, quota, rule, Shared, successor } from "../../service/
 
 async function preview(kv: BytesKv, prefix: string, earlier: Readonly<Record<string, string>>) {
   const values = new Map(Object.entries(earlier).map(([key, value]) => [key, utf8(value)]));
-  const { changes } = await planOf(kv, utf8(prefix), values, false);
+  const { changes } = await planOf(kv, utf8(prefix), values, { keepsNew: false });
   return { changes, ...(await standingOf(kv, changes)) };
 }
 
