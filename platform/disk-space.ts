@@ -7,6 +7,8 @@ import { type StatsFs, statfsSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 
 const USUAL_BLOCK_BYTES = 4_096;
+const FUSE_TYPE = 0x6573_5546;
+const CEPH_BLOCK_BYTES = 4 * 1024 * 1024;
 const MIB = 1024 * 1024;
 
 /** A disk with less free space counts as full: a failed write is attributed to it, and a replica does not resume. */
@@ -40,10 +42,13 @@ export function diskSpaceSync(directory: string): DiskSpace {
 
 export function inRealUnit(
   directory: string,
-  { bavail, blocks, bsize, frsize, files, ffree }: DiskSpace & { frsize?: number },
+  { bavail, blocks, bsize, frsize, files, ffree, type }: DiskSpace & { frsize?: number; type?: number },
 ): DiskSpace {
   const isDoubtful = process.platform === "linux" && bsize > USUAL_BLOCK_BYTES;
-  return { bavail, blocks, bsize: isDoubtful ? frsize || askedUnit(directory, bsize) : bsize, files, ffree };
+  const unit = isDoubtful ? frsize || askedUnit(directory, bsize) : bsize;
+  // Old versions of ceph-fuse always report 0 free inodes, although CephFS has no such limit.
+  const isOldCeph = type === FUSE_TYPE && bsize === CEPH_BLOCK_BYTES && ffree === 0;
+  return { bavail, blocks, bsize: unit, files: isOldCeph ? 0 : files, ffree };
 }
 
 /**
@@ -68,7 +73,7 @@ export function shortageOf(space: DiskSpace, needed: Space = WORKING_SPACE): Dis
 /** Explains ENOSPC, which does not say what is missing. False if `directory` cannot be measured. */
 export function lacksInodes(directory: string): boolean {
   try {
-    return freeInodes(statfsSync(directory)) < WORKING_SPACE.inodes;
+    return freeInodes(diskSpaceSync(directory)) < WORKING_SPACE.inodes;
   } catch {
     return false;
   }

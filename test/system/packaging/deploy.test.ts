@@ -43,6 +43,7 @@ interface Rendered {
   readonly kind: string;
   readonly metadata: { readonly name: string };
   readonly spec: {
+    readonly unhealthyPodEvictionPolicy?: string;
     readonly ports?: readonly { readonly port: number }[];
     readonly template?: {
       spec: {
@@ -124,6 +125,18 @@ describe.skipIf(lacks("the chart", "helm"))("the Helm chart", () => {
     const objects = rendered([...BASE, "--set-file", `cluster=${folder}/f0.json`]);
     expect(objects.find(({ kind }) => kind === "PodDisruptionBudget")?.spec).toMatchObject({ maxUnavailable: 0 });
   });
+
+  test.for([
+    ["a party's only pod", MODES.party, "AlwaysAllow"],
+    ["a party's only pod with a budget of 0", [...MODES.party, "--set=disruptionBudget.maxUnavailable=0"], undefined],
+    ["a whole cluster", WHOLE, undefined],
+  ] as const)(
+    "lets a drain always evict an unready pod only if it could evict a ready one: %s",
+    ([, values, policy]) => {
+      const budget = rendered(values).find(({ kind }) => kind === "PodDisruptionBudget");
+      expect(budget?.spec.unhealthyPodEvictionPolicy).toBe(policy);
+    },
+  );
 
   test("accepts a cluster.json with a byte order mark and CRLF line endings", () => {
     expect(rendered([...BASE, "--set-file", `cluster=${folder}/windows.json`])).toEqual(rendered(WHOLE));

@@ -29,6 +29,15 @@ test.for([
   expect(shortageOf(space)).toBe(shortage);
 });
 
+test.for([
+  ["an old ceph-fuse", 0x6573_5546, 4 * MIB, null],
+  ["another FUSE file system", 0x6573_5546, 4_096, "inodes"],
+  ["NFS", 0x6969, 4 * MIB, "inodes"],
+] as const)("a count of 0 free inodes is ignored only for ceph-fuse: %s", ([, type, bsize, shortage]) => {
+  const space = { type, bsize, frsize: bsize, bavail: 1_000_000, blocks: 2_000_000, files: 1_038, ffree: 0 };
+  expect(shortageOf(inRealUnit("/", space))).toBe(shortage);
+});
+
 test("free bytes are usable only as far as there are inodes for new files", () => {
   const disks = [disk(100, 300, 0), disk(100, 300, 10), disk(100, 300, 200), disk(100, 0, 0)];
   expect(disks.map((space) => usableBytes(space) / MIB)).toEqual([0, 10, 100, 100]);

@@ -11,5 +11,9 @@ metadata:
   labels: {{- $labels | nindent 4 }}
 spec:
   maxUnavailable: {{ min $down (int $members.f) }}
+  {{- /* If the budget needs no healthy pod, Kubernetes would evict a ready one, but never one that is not ready. */}}
+  {{- if le (len $members.ids) (min $down (int $members.f)) }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels: {{- $labels | nindent 6 }}
