@@ -84,11 +84,11 @@ function withMountNamed(error: unknown, { store, aside }: { store: string; aside
   const why =
     obstacle === "source"
       ? `${store} is a mount point, so it cannot be moved aside`
-      : `${aside} is on another mount than ${store}, so the stores cannot be moved there`;
+      : `${aside} is on another mount than ${store}, or that is part of a container's image (overlayfs), so the stores cannot be moved there`;
   // An old journal that returns at the next boot would lack the votes that the replica has sent since.
   const todo =
     obstacle === "source"
       ? "unmount it permanently (its volume keeps the old data, and must not be mounted there again)"
-      : "make it a plain directory in the data directory";
+      : `make ${aside} a plain directory, or copy the data directory from the image to a volume`;
   return usageError(`${why}, and nothing was changed; ${todo}, then run this again`);
 }

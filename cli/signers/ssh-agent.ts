@@ -30,7 +30,7 @@ export async function signByAgent(
   if (!answer) throw new Error(`the agent closed the connection${lengthAdvice(message)}`);
   if (answer[0] === SIGN_RESPONSE) return answer.subarray(-SIGNATURE_BYTES);
   throw new Error(
-    `the agent refused: the confirmation was declined, or could not be shown (SSH_ASKPASS)${lengthAdvice(message)}`,
+    `the agent refused: the confirmation was declined, or could not be shown (SSH_ASKPASS), or the key was added with ssh-add -h, which allows only logins${lengthAdvice(message)}`,
   );
 }
 

@@ -300,5 +300,9 @@ function withMountNamed(cause: unknown, { source, target }: { source: string; ta
   const mount = obstacle === "source" ? source : dirname(target);
   const why = `${source} cannot be moved to ${target}, because ${mount} is on its own mount`;
   const todo = "replace that mount with a plain directory that has the same files, then start the replica again";
-  return new QuorateError("STORAGE_FAILED", `${why}; ${todo}`, {}, cause);
+  const otherwise =
+    obstacle === "target"
+      ? `. If there is no such mount, ${source} is part of a container's image (overlayfs): copy the data directory to a volume`
+      : "";
+  return new QuorateError("STORAGE_FAILED", `${why}; ${todo}${otherwise}`, {}, cause);
 }

@@ -177,6 +177,8 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
     await fails("there is no agent at", { SSH_AUTH_SOCK: holder.at("gone") });
     holder.sh("ssh-add -D");
     await fails("not loaded");
+    holder.sh('echo "example.test $(cat quorate-admin.pub)" > hosts; ssh-add -H hosts -h example.test quorate-admin');
+    await fails("added with ssh-add -h");
     holder.agent?.signal("SIGSTOP");
     await fails("the agent did not answer", { KV_SIGN_TIMEOUT: "50ms" });
     for (const [command, cause] of [

@@ -10,6 +10,7 @@ test.skipIf(process.platform === "win32").for([
   ["journal", "EBUSY", /journal is a mount point.*nothing was changed; unmount it/],
   ["state", "EBUSY", /state is a mount point/],
   ["journal", "EXDEV", /aside is on another mount/],
+  ["state", "EXDEV", /overlayfs.*to a volume/],
   ["state", "EIO", /^EIO$/],
 ] as const)("if moving the %s fails with %s, all stores stay in place", ([store, code, message]) => {
   for (const each of ["journal", "state"]) mkdirSync(folder.in(each));
