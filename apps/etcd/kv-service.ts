@@ -166,7 +166,7 @@ export class KvService {
     const last = commands.at(-1);
     const write = (): Promise<StoreResult> =>
       last?.type === "delete"
-        ? writeRelease(store, { key: last.key, command }, options)
+        ? writeRelease(store, { keys: [last.key], command }, options)
         : store.write(command, options);
     const result = await (changes ? write() : store.read(command, options));
     const results: readonly StoreResult[] = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];

@@ -3,7 +3,9 @@
  * them. The API server renews none by itself.
  */
 import type Long from "long";
+import { latin1 } from "../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
+import { isReserved } from "../../protocol/store/lease-ids.ts";
 import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { StreamCall } from "./calls.ts";
 import { codeOf, failAfterWrite, leaseTooLong } from "./errors.ts";
@@ -56,7 +58,10 @@ export class LeaseService {
   }
 
   async leaseRevoke({ ID }: LeaseId): Promise<{ readonly header: Header }> {
-    const { revision } = as("leaseRevoked", await this.#store.write({ type: "revokeLease", id: leaseBytes(ID) }));
+    const command = { type: "revokeLease", id: leaseBytes(ID) } as const;
+    // A chosen id can be granted again, and a late revocation would end that lease too.
+    const writing = isReserved(latin1(command.id)) ? this.#store.write(command) : this.#store.writeWithin(command);
+    const { revision } = as("leaseRevoked", await writing);
     return { header: this.#store.header(revision) };
   }
 

@@ -112,10 +112,15 @@ async function awaitTurn(
 ): Promise<boolean> {
   for (;;) {
     const { entries, revision } = await entriesOf(store, queue, { signal, timeoutMs: Number.POSITIVE_INFINITY });
-    if (!entries.some((entry) => isWaiter(entry, waiter))) return false;
-    const before = entries.filter((entry) => entry.createRevision < waiter.createRevision).at(-1);
-    if (!before) return true;
-    await store.outlast({ ...before, revision }, signal);
+    const place = entries.findIndex((entry) => isWaiter(entry, waiter));
+    if (place < 0) return false;
+    // Without its lease, the key may already count as an orphan.
+    if (place === 0)
+      return entries[0]?.lease.length !== 0 || (await announce(store, { ...waiter, value: null }, signal)) !== null;
+    await store.outlast(
+      entries.slice(0, place).map((entry) => ({ ...entry, revision })),
+      signal,
+    );
   }
 }
 
@@ -142,7 +147,7 @@ function valueCommand({ key, lease }: Waiter, value: Uint8Array | null): StoreCo
 /** Updates a waiter's value. Returns the new revision, or null if the waiter is no longer queued. */
 export async function announce(
   store: Store,
-  waiter: Waiter & { readonly value: Uint8Array },
+  waiter: Waiter & { readonly value: Uint8Array | null },
   signal: AbortSignal,
 ): Promise<number | null> {
   const command = ifQueued(waiter, valueCommand(waiter, waiter.value));
@@ -153,7 +158,7 @@ export async function announce(
 /** Removes the waiter from the queue, and returns the store's revision. */
 export async function leave(store: Store, waiter: Waiter, signal: AbortSignal): Promise<number> {
   const command = ifQueued(waiter, { type: "delete", key: waiter.key, ifRevision: null });
-  return as("txn", await writeRelease(store, { key: waiter.key, command }, { signal })).revision;
+  return as("txn", await writeRelease(store, { keys: [waiter.key], command }, { signal })).revision;
 }
 
 /** The queue, in its order. */

@@ -174,7 +174,7 @@ export class Store {
    * Executes a command soon or never. The deadline allows for a clock that differs from the cluster's.
    * @throws QuorateError
    */
-  writeWithin(command: StoreCommand, timeoutMs: number): Promise<StoreResult> {
+  writeWithin(command: StoreCommand, timeoutMs = this.#kv.service.polling.timeoutMs): Promise<StoreResult> {
     return this.write(command, { timeoutMs, deadlineMs: this.#clock.wallMs() + timeoutMs + CLOCK_TOLERANCE_MS });
   }
 
@@ -216,9 +216,9 @@ export class Store {
     return (await this.#kv.whoami()).read;
   }
 
-  /** Resolves when a waiter behind this key must read the queue again. @throws QuorateError ABORTED, and others */
-  outlast(before: Queued, signal: AbortSignal): Promise<void> {
-    return outlast(this.#commands, before, signal);
+  /** Resolves when a waiter behind these keys must read the queue again. @throws QuorateError ABORTED, and others */
+  outlast(ahead: readonly Queued[], signal: AbortSignal): Promise<void> {
+    return outlast(this.#commands, ahead, signal);
   }
 
   monotonicMs(): number {

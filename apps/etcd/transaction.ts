@@ -23,7 +23,7 @@ import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./
 import { AtRevision, Between, type Moment } from "./moment.ts";
 import { leaseBytes, numberOf, readRevisionOf } from "./numbers.ts";
 import { deleteOperation, hasChanged, type Operation, putOperation, rangeOperation } from "./operations.ts";
-import { keyTakenBy, writeRelease } from "./queue-writes.ts";
+import { retakingFor, writeRelease } from "./queue-writes.ts";
 import { as, type Store } from "./store.ts";
 
 type Fields = Omit<ResponseOp[keyof ResponseOp] & object, "header">;
@@ -61,7 +61,7 @@ const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 /** @throws EtcdError, QuorateError */
 export async function executeTransaction(store: Store, request: TxnRequest, call: Call): Promise<TxnResponse> {
   const given = transactionOf(request);
-  const transaction = withRetaking(store, given);
+  const transaction = withRetaking(given);
   requireSize(transaction);
   const isWrite = writes(transaction);
   const { compaction } = store;
@@ -71,10 +71,10 @@ export async function executeTransaction(store: Store, request: TxnRequest, call
   const lost = new Set(isWrite ? pastRevisions.filter((revision) => !compaction.keeps(revision)) : []);
   // As for DeleteRange. Other transactions save the cost of a signal.
   const options = deletes(transaction) ? { signal: call.signal } : {};
-  const key = options.signal ? keyReleasedBy(transaction) : null;
+  const release = options.signal && { keys: deletedKeys(transaction), guardsMax: roomForGuards(transaction) };
   const send = async (entriesMax: number): Promise<StoreResultOf<"txn">> => {
     const command = commandOf(transaction, (each) => limited(failingAt(lost, each), entriesMax));
-    if (key !== null) return as("txn", await writeRelease(store, { key, command }, options));
+    if (release) return as("txn", await writeRelease(store, { ...release, command }, options));
     return as("txn", await (isWrite ? store.write(command, options) : store.read(command)));
   };
   const result = await send(RANGE_ENTRIES_MAX)
@@ -103,21 +103,29 @@ const commandsOf = (parts: Transaction["success"]): StoreCommand[] =>
   parts.flatMap((part) => (isStep(part) ? part.operation.commands : []));
 
 /** A library adopts its lock's key without a write, which its own earlier release could then delete. */
-function withRetaking(store: Store, transaction: Transaction): Transaction {
+function withRetaking(transaction: Transaction): Transaction {
   const { conditions, success, failure } = transaction;
-  const key = conditions.length === 1 ? keyTakenBy(store, conditions, commandsOf(success)) : null;
-  if (key === null || writes({ ...transaction, success: [] })) return transaction;
-  const commands = [{ type: "set", key, value: null, lease: null, ifRevision: null } as const];
+  const [condition, other] = conditions;
+  if (!condition || other) return transaction;
+  const put = retakingFor(condition, { success: commandsOf(success), failure: commandsOf(failure) });
+  if (put === null || writes({ ...transaction, success: [] })) return transaction;
+  const operation = { commands: [put], changes: only(put.key), answer: async () => ({}) };
   // First, so that the reads show the key's new modRevision.
-  const rewrite: Step = { name: "response_put", operation: { commands, changes: only(key), answer: async () => ({}) } };
-  return { ...transaction, failure: [rewrite, ...failure] };
+  return { ...transaction, failure: [{ name: "response_put", operation }, ...failure] };
 }
 
-/** The one key that the transaction deletes, as a library's Resign does; otherwise null. */
-function keyReleasedBy({ success, failure }: Transaction): Uint8Array | null {
-  const parts = [...success, ...failure];
-  const [deletion, other] = commandsOf(parts).filter((command) => command.type === "delete");
-  return deletion && !other && parts.every(isStep) ? deletion.key : null;
+function deletedKeys({ success, failure }: Transaction): Uint8Array[] {
+  return [...success, ...failure].flatMap((part) =>
+    isStep(part)
+      ? part.operation.commands.flatMap((each) => (each.type === "delete" ? [each.key] : []))
+      : deletedKeys(part),
+  );
+}
+
+/** Each guard is a transaction with up to two comparisons. */
+function roomForGuards(transaction: Transaction): number {
+  const { parts, depth } = sizeOf(transaction);
+  return Math.min(TXN_DEPTH_MAX - depth, Math.floor((TXN_PARTS_MAX - parts) / 3));
 }
 
 function stepsOf({ parts }: Executed): ExecutedStep[] {

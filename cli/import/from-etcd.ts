@@ -8,7 +8,8 @@
 
 import { createHash, type Hash } from "node:crypto";
 import type { Bounds, EtcdClient, EtcdEntry } from "../../apps/etcd/index.ts";
-import { bytesOf, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { bytesOf, fromHex, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { checkedRecord, type KeyValue, LineError } from "../input/jsonl.ts";
@@ -196,9 +197,7 @@ function requireFit(record: KeyValue): void {
 function queueOf({ key, lease }: EtcdEntry): string | undefined {
   if (lease === undefined) return undefined;
   const name = latin1(key);
-  const id = BigInt.asIntN(64, BigInt(`0x${lease}`));
-  const end = [id.toString(16), id.toString()].find((digits) => name.endsWith(`/${digits}`));
-  return end && name.slice(0, -end.length);
+  return leasesNamedBy(name).includes(latin1(fromHex(lease))) ? name.slice(0, name.lastIndexOf("/") + 1) : undefined;
 }
 
 function mayHaveExpired({ ttl }: ImportRecord, { begunMs }: Begun): boolean {

@@ -50,7 +50,7 @@ export class Leases {
     const kept = { id, seconds, safeUntil, exposed: this.#granting.choosesIds, over: new AbortController() };
     this.#groupWithRoom().add(kept, sentAt);
     if (this.#closed) this.close();
-    const lease: Lease = new Lease(kept, () => this.release(lease, {}));
+    const lease: Lease = new Lease(kept, async () => void (await this.release(lease, {})));
     return lease;
   }
 
@@ -122,12 +122,14 @@ export class Leases {
     return group;
   }
 
-  async release(lease: Lease, options: CallOptions): Promise<void> {
+  /** Returns the number of deleted keys. */
+  async release(lease: Lease, options: CallOptions): Promise<number> {
     this.abandon(lease, new QuorateError("LEASE_NOT_FOUND", "the lease was released"));
     try {
-      await this.revoke(lease.id, options);
+      return (await this.revoke(lease.id, options)).deleted;
     } catch (error) {
       if (!(error instanceof QuorateError && error.code === "LEASE_NOT_FOUND")) throw error;
+      return 0;
     }
   }
 }

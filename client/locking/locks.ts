@@ -295,10 +295,10 @@ class Locks {
     }
     if (waits) await queue.first(waiter.createRevision, signal);
     for (;;) {
-      const { own, before } = await queue.around(waiter.createRevision, call);
-      if (before === undefined) return own.revision;
+      const { own, ahead } = await queue.around(waiter.createRevision, call);
+      if (ahead.length === 0) return own.revision;
       if (!waits) return "taken";
-      await outlast(this.#commands, before, signal);
+      await outlast(this.#commands, ahead, signal);
     }
   }
 
@@ -365,8 +365,9 @@ class Locks {
       return void (await remove());
     }
     // The key may have lost its lease. If the client has lost its rights instead, the revocation still deletes it.
-    const removing = remove().catch((error: QuorateError) => error.code === "NOT_PERMITTED" || Promise.reject(error));
-    await Promise.all([removing, this.#leases.release(lease, { timeoutMs })]);
+    const [removal, revocation] = await Promise.allSettled([remove(), this.#leases.release(lease, { timeoutMs })]);
+    if (revocation.status === "rejected") throw revocation.reason;
+    if (removal.status === "rejected" && revocation.value === 0) throw removal.reason;
   }
 }
 

@@ -1,10 +1,10 @@
 /** How a waiter outlasts the key before its own (docs/internals/store.md, "Locks and elections", invariant 3). */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { leaseInName } from "../../protocol/store/lock-queue.ts";
+import { hasSdkName, leaseInName } from "../../protocol/store/lock-queue.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
-import { pause } from "../base/cancelling.ts";
+import { onAbort, pause } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { deletedOf } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
@@ -14,26 +14,50 @@ import { waitUntilDeleted } from "./wait-until-deleted.ts";
 /** No watch reports the end of a lease without keys. */
 const ASK_AGAIN_MS = 700;
 
+/** A key of etcd's form may be a library's, which removes no orphan ahead of it. Longer queues are read less often. */
+const READ_AGAIN_MS = { least: 10_000, perKey: 100 };
+
 /**
- * Resolves when the queue must be read again.
- * @throws QuorateError ABORTED, NOT_PERMITTED, and the errors of `waitUntilDeleted`
+ * Resolves when the queue must be read again. `ahead` has at least one key.
+ * @throws QuorateError ABORTED, and the errors of `removeIfOrphaned` and `waitUntilDeleted`
  */
-export async function outlast(commands: Commands, before: Queued, signal: AbortSignal): Promise<void> {
-  const { key, revision, lease } = before;
-  if (lease.length > 0) return await waitUntilDeleted(commands, key, BigInt(revision), signal, hex(lease));
-  if (!(await removeIfOrphaned(commands, before, { signal, timeoutMs: Number.POSITIVE_INFINITY })))
-    await pause(commands.clock, ASK_AGAIN_MS, signal);
+export async function outlast(commands: Commands, ahead: readonly Queued[], signal: AbortSignal): Promise<void> {
+  const nearest = ahead.at(-1) as Queued;
+  const doubtful = [ahead[0] as Queued, nearest].find(({ lease }) => lease.length === 0);
+  if (doubtful) {
+    if (!(await removeIfOrphaned(commands, doubtful, { signal, timeoutMs: Number.POSITIVE_INFINITY })))
+      await pause(commands.clock, ASK_AGAIN_MS, signal);
+    return;
+  }
+  const { key, revision, lease } = nearest;
+  const wait = (until: AbortSignal) => waitUntilDeleted(commands, key, BigInt(revision), until, hex(lease));
+  if (ahead.length === 1 || hasSdkName(latin1(key))) return await wait(signal);
+  const over = new AbortController();
+  const timer = commands.clock.after(READ_AGAIN_MS.least + READ_AGAIN_MS.perKey * ahead.length, () => over.abort());
+  const forget = onAbort(signal, () => over.abort());
+  try {
+    await wait(over.signal);
+  } catch (error) {
+    if (signal.aborted || !over.signal.aborted) throw error;
+  } finally {
+    timer.cancel();
+    forget();
+  }
 }
 
 /**
  * Deletes a key that has no lease, if the lease in its name has ended. Its client has then lost the lock, and nothing
  * else would remove the key. True if the queue must be read again.
- * @throws QuorateError
+ * @throws QuorateError REFUSED or NOT_PERMITTED if such a key cannot be removed, and others
  */
 export async function removeIfOrphaned(commands: Commands, queued: Queued, options: CallOptions): Promise<boolean> {
-  const { key, lease, modRevision } = queued;
+  const { key, lease, modRevision, version } = queued;
   const id = lease.length === 0 ? leaseInName(commands.service.view.cluster, latin1(key)) : undefined;
   if (id === undefined) return false;
+  const blocks = `${keyText(latin1(key))} blocks the lock`;
+  // It has never had a lease, so it may be somebody's data.
+  if (version === 1 && !hasSdkName(latin1(key)))
+    throw new QuorateError("REFUSED", `${blocks}, because it is named after a lease; rename that key, or the lock`);
   const show = () => ({ type: "lease", id: bytesOf(id), keys: false, after: null }) as const;
   // Another client's lease gets NOT_PERMITTED while it exists.
   const hasEnded = (result: StoreResult): boolean => result.type === "refused" && result.code === "LEASE_NOT_FOUND";
@@ -43,7 +67,7 @@ export async function removeIfOrphaned(commands: Commands, queued: Queued, optio
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (error.code === "NOT_PERMITTED") {
-      const why = `${keyText(latin1(key))} blocks the lock, although its lease has ended; have it deleted`;
+      const why = `${blocks}, although its lease has ended; have it deleted`;
       throw new QuorateError(error.code, `${why}: ${error.message}`, error.detail, error);
     }
     if (error.code !== "CONFLICT" && error.code !== "UNKNOWN_OUTCOME") throw error;

@@ -24,7 +24,7 @@ export const WHOLE = new Scope(bytes);
 const FEW = 32;
 
 /** A key in the queue, as it was at `revision`. */
-export interface Queued extends Omit<StoreEntry, "value" | "version"> {
+export interface Queued extends Omit<StoreEntry, "value"> {
   readonly revision: number;
 }
 
@@ -61,8 +61,8 @@ export class Queue {
     this.#own.get(first)?.();
   }
 
-  /** The key with this createRevision, and the one before it. @throws QuorateError LEASE_NOT_FOUND */
-  async around(createRevision: number, options: ReadOptions): Promise<{ own: Queued; before: Queued | undefined }> {
+  /** The key with this createRevision, and those before it. @throws QuorateError LEASE_NOT_FOUND */
+  async around(createRevision: number, options: ReadOptions): Promise<{ own: Queued; ahead: readonly Queued[] }> {
     const end = this.#known.findIndex((each) => each.createRevision === createRevision) + 1;
     let left: readonly Queued[];
     if (end > 0 && end <= FEW) {
@@ -76,7 +76,7 @@ export class Queue {
     }
     const at = left.findIndex((each) => each.createRevision === createRevision);
     const own = left[at];
-    if (own) return { own, before: left[at - 1] };
+    if (own) return { own, ahead: left.slice(0, at) };
     throw new QuorateError("LEASE_NOT_FOUND", "this client's key in the lock queue was deleted, or its lease ended");
   }
 
@@ -105,6 +105,6 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
   return queueAmong(cluster, prefix, all);
 }
 
-function queuedOf({ key, lease, createRevision, modRevision }: StoreEntry, revision: number): Queued {
-  return { key, lease, createRevision, modRevision, revision };
+function queuedOf({ key, lease, createRevision, modRevision, version }: StoreEntry, revision: number): Queued {
+  return { key, lease, createRevision, modRevision, version, revision };
 }

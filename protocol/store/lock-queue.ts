@@ -33,6 +33,10 @@ export function leasesNamedBy(key: string): string[] {
     .map((id) => latin1(fromHex(BigInt.asUintN(64, id).toString(16).padStart(16, "0"))));
 }
 
+export function hasSdkName(key: string): boolean {
+  return SDK_NAME.test(key.slice(key.lastIndexOf("/") + 1));
+}
+
 /** The lease that a key names, if it is queued by its name; otherwise undefined. */
 export function leaseInName(cluster: Digest, key: string): string | undefined {
   return leasesNamedBy(key).find((id) => isNamed(cluster, id));

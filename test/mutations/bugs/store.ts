@@ -197,8 +197,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "after the key before its own was deleted, a client looks again at all keys",
     foundBy: "test/unit/client/locking/lock.test.ts",
     file: "client/locking/locks.ts",
-    find: "before, signal);",
-    replace: "before, signal); return own.revision;",
+    find: "ahead, signal);",
+    replace: "ahead, signal); return own.revision;",
   },
   {
     name: "lock-held-for-ever",

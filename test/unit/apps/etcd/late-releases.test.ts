@@ -72,3 +72,56 @@ test("the etcd API ignores an ordinary key under a lock's name, and does not ado
   await one.call("v3lockpb.Lock/Lock", { name });
   expect(await read()).toMatchObject({ value: "job", version: 1 });
 });
+
+test("a release that was slow does not try again with a newer revision", async () => {
+  const { one, takes, releases, read } = await started("0");
+  await takes.Lock();
+  const { create_revision: revision } = await read();
+  const write = one.store.write.bind(one.store);
+  let resume = (): void => undefined;
+  const held = new Promise<void>((resolve) => (resume = resolve));
+  vi.spyOn(one.store, "write").mockImplementationOnce((command) => held.then(() => write(command)));
+  const key = base64((await read()).key);
+  const slow = one.start("v3lockpb.Lock/Unlock", { key }, new AbortController().signal);
+  await one.clock.advance(2_000);
+  await takes.Lock();
+  resume();
+  await expect(awaitResult(one.clock, slow, 500)).rejects.toThrow("timed out");
+  expect(await read()).toMatchObject({ create_revision: revision });
+  await releases.Unlock();
+  expect(await read()).toBeUndefined();
+});
+
+test("a late transaction that deletes a lock's key among others changes nothing", async () => {
+  const { kv, one, takes, read } = await started("0");
+  await takes.Lock();
+  await awaitResult(one.clock, kv.put("job/7", ""), 500);
+  const success = ["job/7", (await read()).key].map((key) => ({ request_delete_range: { key: base64(key) } }));
+  const write = vi.spyOn(one.store, "write").mockRejectedValueOnce(new Error("held back"));
+  await expect(one.call("etcdserverpb.KV/Txn", { success })).rejects.toThrow("held back");
+  await takes.Lock();
+  await awaitResult(one.clock, one.store.write(write.mock.calls[0]?.[0] as never), 500);
+  expect(await awaitResult(one.clock, kv.count(), 500)).toBe(2);
+});
+
+test("a library does not adopt an ordinary key, and a plain put-if-absent leaves it alone", async () => {
+  const { kv, one, lease, takes, read } = await started("66");
+  await awaitResult(one.clock, kv.put("l/42", "job"), 500);
+  await expect(takes["a library"]()).rejects.toThrow("delete the key first");
+  const key = base64("l/42");
+  const claim = { compare: [{ key, target: "CREATE" }], success: [{ request_put: { key, lease } }] };
+  expect(await one.call("etcdserverpb.KV/Txn", claim)).toMatchObject({ succeeded: false });
+  expect(await read()).toMatchObject({ value: "job", version: 1 });
+});
+
+test("of two keys that one transaction has queued, only one gets the lock", async () => {
+  const { one, takes } = await started("66");
+  await one.call("etcdserverpb.Lease/LeaseGrant", { ID: 67, TTL: 600 });
+  const success = [66, 67].map((lease) => ({ request_put: { key: base64(`l/${lease.toString(16)}`), lease } }));
+  await one.call("etcdserverpb.KV/Txn", { success });
+  await takes.Lock();
+  const second = vi.fn();
+  one.start("v3lockpb.Lock/Lock", { name, lease: 67 }, new AbortController().signal).then(second, String);
+  await one.clock.advance(2_000);
+  expect(second).not.toHaveBeenCalled();
+});

@@ -65,3 +65,24 @@ test("a leader proclaims a value under its lease, but only while it leads", asyn
   expect(await errorOf(clock, leader.proclaim(3))).toMatchObject({ code: "CONFLICT" });
   expect(await done(ports.count())).toBe(0);
 });
+
+test("a waiter behind a library's key removes an orphan at the head of the queue", async () => {
+  const { clock, kv, done, lease, key, campaign } = await leading({ ownLease: false });
+  const library = await done(kv.lease(600));
+  await done(kv.put(`l/${library.id}`, "library", { lease: library }));
+  campaign();
+  await clock.advance(500);
+  await done(kv.put(key, "moved"));
+  await done(kv.revokeLease(lease?.id as string));
+  await clock.advance(12_000);
+  expect(await done(kv.leader("l"))).toMatchObject({ value: "library" });
+});
+
+test("a lock does not delete a key that is named after a lease, but never had one", async () => {
+  const { clock, kv, done } = await leading();
+  const lease = await done(kv.lease(600));
+  await done(kv.put(`jobs/${lease.id}`, "result"));
+  await done(lease.release());
+  expect(await errorOf(clock, kv.tryLock("jobs"))).toMatchObject({ message: expect.stringContaining("rename") });
+  expect(await done(kv.count({ prefix: "jobs/" }))).toBe(1);
+});
