@@ -88,8 +88,13 @@ describe("the marks of an export", () => {
       OK,
       UNMARKED,
     ],
-    ["two exports of one prefix", joined(of(EXPORT), of(EXPORT)), OK, [2, "exports that overlap"]],
-    ["two exports of another prefix", joined(of("export"), of("export --prefix z")), OK, OK],
+    [
+      "two exports of one prefix",
+      joined(of(EXPORT), of(EXPORT)),
+      [2, "overlapping exports"],
+      [2, "exports that overlap"],
+    ],
+    ["two exports of another prefix", joined(of("export"), of("export --prefix z")), [2, "overlapping exports"], OK],
     ["two exports without marks", joined(of("export --no-marks"), of("export --no-marks")), OK, UNMARKED],
     [
       "an export and another value for a key",
