@@ -47,7 +47,7 @@ export class LockService {
 
   async unlock({ key }: { readonly key: Uint8Array }, { signal }: Call): Promise<Answer> {
     const command = { type: "delete", key: requireKey(key), ifRevision: null } as const;
-    const result = await writeRelease(this.#store, { keys: [key], command }, { signal });
+    const result = await writeRelease(this.#store, { keys: [key], command, isOfLock: true }, { signal });
     if (result.type !== "absent") as("deleted", result);
     return { header: this.#store.header() };
   }

@@ -3,6 +3,7 @@
  * Calls with one lease share one key, and a write that has failed can still be executed minutes later.
  */
 import { bytesOf, EMPTY, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { leaseInName, leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import {
   type Comparison,
@@ -20,13 +21,15 @@ import { as, type CallOptions, type Store } from "./store.ts";
 
 /** Later, the client may have given up unnoticed, and have taken the lock again through another server. */
 const RETRY_MS_MAX = 1_000;
-/** Each guard copies the command. A release deletes few keys, and a bulk deletion of numbers must stay cheap. */
-const GUARDS_MAX = 6;
+/** A key that is newer this many times in a row is being updated, not taken. */
+const ATTEMPTS_ON_WRITES = 2;
+/** Each exact guard copies the command. Beyond this many, one guard covers all keys, also ordinary ones. */
+const EXACT_GUARDS_MAX = 4;
 
 export function compare(
   key: Uint8Array,
   target: "createRevision" | "modRevision",
-  relation: "=" | ">",
+  relation: "=" | ">" | "<",
   number: number,
 ): Comparison {
   return { ...only(key), target: TARGETS.indexOf(target), relation: RELATIONS.indexOf(relation), number, bytes: EMPTY };
@@ -49,50 +52,96 @@ interface Release {
   /** The single keys that the command may delete. */
   readonly keys: readonly Uint8Array[];
   readonly command: StoreCommand;
-  /** How many transactions may be put around the command. */
-  readonly guardsMax?: number;
+  /** True for Unlock and Resign, whose key is queued unless the call is a mistake. */
+  readonly isOfLock?: boolean;
+  /** What may be added to the command within the limits of a transaction. */
+  readonly room?: { readonly depth: number; readonly parts: number };
 }
 
 /**
- * Executes a command, unless it would delete a queued key that was written after the call began. The server's revision
- * may merely have been outdated, so it tries again for a moment.
+ * The command runs only if no key of `always` is newer than a revision, and no key of `ifLeased` that has its lease.
+ */
+interface Guards {
+  readonly always: readonly Uint8Array[];
+  readonly ifLeased: readonly { readonly key: Uint8Array; readonly lease: string }[];
+}
+
+/**
+ * Executes a command, unless it would delete a queued key that was written after the call began.
  * @throws QuorateError, EtcdError
  */
 export async function writeRelease(store: Store, release: Release, options: CallOptions): Promise<StoreResult> {
-  const { keys, command, guardsMax = GUARDS_MAX } = release;
-  const cases = keys
-    .flatMap((key) => casesOfQueued(store, key).map((queued) => ({ key, queued })))
-    // Keys that are queued by their name are certain to need a guard.
-    .sort((a, b) => a.queued.length - b.queued.length)
-    .slice(0, Math.min(guardsMax, GUARDS_MAX));
-  if (cases.length === 0) return await store.write(command, options);
+  const { keys, command, isOfLock, room } = release;
+  let guards = guardsFor(store, keys);
+  if (depthOf(guards) === 0) return await store.write(command, options);
+  const parts = guards.always.length + 3 * depthOf(guards);
+  if (room && (depthOf(guards) > room.depth || parts > room.parts || guards.always.length > TXN_LIST_MAX))
+    return await store.writeWithin(command, undefined, options);
   const endsAt = store.monotonicMs() + RETRY_MS_MAX;
-  do {
-    const guarded = cases.reduce(
-      (inner, { key, queued }) => branch([...queued, compare(key, "modRevision", ">", store.revision)], [], [inner]),
-      command,
-    );
+  const isYoung = (): boolean => store.monotonicMs() < endsAt;
+  let revision = store.revision;
+  // The server's revision may be outdated. A read is quick even if writes are slow.
+  const reading = isOfLock || guards.always.length > 0 ? store.history(options) : null;
+  const atStart = reading?.then((read) => (isYoung() ? read.revision : 0)).catch(() => 0);
+  for (let failures = 0; ; ) {
+    const isUpdated = failures >= ATTEMPTS_ON_WRITES;
+    const guarded = withGuards(command, guards, { revision, target: isUpdated ? "createRevision" : "modRevision" });
     try {
-      const result = innermost(await store.write(guarded, options), cases.length);
+      const writing = isUpdated ? store.writeWithin(guarded, undefined, options) : store.write(guarded, options);
+      const result = innermost(await writing, depthOf(guards));
       if (result !== null) return result;
     } catch (error) {
       if (codeOf(error) !== "NOT_PERMITTED") throw error;
-      // The comparisons need the right to read. A client holds no lock with a key that it may not read.
-      const readable = await Promise.all(cases.map(({ key }) => mayRead(store, key, options)));
-      if (readable.every(Boolean)) throw error;
-      const rest = cases.filter((_, at) => readable[at]).map(({ key }) => key);
-      return await writeRelease(store, { ...release, keys: [...new Set(rest)] }, options);
+      guards = (await withoutUnreadable(store, guards, options)) ?? (await Promise.reject(error));
+      continue;
     }
-  } while (store.monotonicMs() < endsAt);
-  throw timedOut();
+    const next = isYoung() ? store.revision : ((await atStart) ?? 0);
+    if (next <= revision) throw timedOut();
+    revision = next;
+    failures++;
+  }
 }
 
-/** `isQueued` as comparisons: the key is queued if all of one list hold. */
-function casesOfQueued(store: Store, key: Uint8Array): Comparison[][] {
-  const name = latin1(key);
-  if (leaseInName(store.view.cluster, name) !== undefined) return [[]];
-  const hasLease = { ...only(key), target: TARGETS.indexOf("lease"), relation: RELATIONS.indexOf("="), number: 0 };
-  return leasesNamedBy(name).map((id) => [{ ...hasLease, bytes: bytesOf(id) }]);
+/** Follows `isQueued`. */
+function guardsFor(store: Store, keys: readonly Uint8Array[]): Guards {
+  const isNamed = (key: Uint8Array): boolean => leaseInName(store.view.cluster, latin1(key)) !== undefined;
+  const possible = keys.filter((key) => leasesNamedBy(latin1(key)).length > 0);
+  const others = possible.filter((key) => !isNamed(key));
+  const ifLeased = others.flatMap((key) => leasesNamedBy(latin1(key)).map((lease) => ({ key, lease })));
+  return ifLeased.length > EXACT_GUARDS_MAX
+    ? { always: possible, ifLeased: [] }
+    : { always: possible.filter(isNamed), ifLeased };
+}
+
+function depthOf({ always, ifLeased }: Guards): number {
+  return Math.min(1, always.length) + ifLeased.length;
+}
+
+function withGuards(
+  command: StoreCommand,
+  { always, ifLeased }: Guards,
+  { revision, target }: { readonly revision: number; readonly target: "createRevision" | "modRevision" },
+): StoreCommand {
+  const unchanged = always.map((key) => compare(key, target, "<", revision + 1));
+  return ifLeased.reduce(
+    (inner, { key, lease }) => {
+      const hasLease = { ...compare(key, target, "=", 0), target: TARGETS.indexOf("lease"), bytes: bytesOf(lease) };
+      return branch([hasLease, compare(key, target, ">", revision)], [], [inner]);
+    },
+    always.length > 0 ? branch(unchanged, [command]) : command,
+  );
+}
+
+/** A comparison needs the right to read, and a client holds no lock without it. Null if it may read all keys. */
+async function withoutUnreadable(store: Store, guards: Guards, options: CallOptions): Promise<Guards | null> {
+  const keys = [...guards.always, ...guards.ifLeased.map(({ key }) => key)];
+  const readable = await Promise.all(keys.map((key) => mayRead(store, key, options)));
+  const hidden = new Set(keys.filter((_, at) => !readable[at]));
+  if (hidden.size === 0) return null;
+  return {
+    always: guards.always.filter((key) => !hidden.has(key)),
+    ifLeased: guards.ifLeased.filter(({ key }) => !hidden.has(key)),
+  };
 }
 
 /** The result below `depth` guards; null if one of them has stopped the command. */

@@ -6,13 +6,16 @@
  *
  * Invariants
  * 1. Only Unlock, Resign and the end of its lease remove the oldest key. So whoever has seen it there holds the lock.
- * 2. A waiting key is removed only if its call is cancelled while it waits, and then within seconds or never.
+ * 2. A waiting key is removed only if its call is cancelled or blocked for good while it waits, and then within seconds
+ *    or never.
  * 3. A repeated call writes its key again, so that neither an earlier call nor an earlier release can remove it.
  * 4. A cancelled call with the client's own lease sends no other write.
  */
 
 import Long from "long";
+import { BLOCKED } from "../../client/locking/predecessor.ts";
 import { concat, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import type { QuorateError } from "../../protocol/base/errors.ts";
 import { leaseInName, queueAmong } from "../../protocol/store/lock-queue.ts";
 import { decodeStoreResult, type StoreCommand, type StoreEntry } from "../../protocol/store/store-commands.ts";
 import { EtcdError, failAfterWrite, status } from "./errors.ts";
@@ -64,10 +67,11 @@ export async function waitUntilFirst(store: Store, applicant: Applicant, signal:
   entering?.throwIfAborted();
   if (waiter.isFirst) return waiter;
   const isFirst = await awaitTurn(store, { queue, waiter }, signal).catch(async (error: unknown) => {
-    if (!signal.aborted) failAfterWrite();
+    const isBlocked = (error as Partial<QuorateError>).detail?.reason === BLOCKED;
+    if (!signal.aborted && !isBlocked) failAfterWrite();
     // If this fails, the key stays until its lease ends.
     await withdraw(store, queue, waiter).catch(() => undefined);
-    throw error;
+    throw isBlocked ? new EtcdError(status.FAILED_PRECONDITION, (error as Error).message) : error;
   });
   if (!isFirst) throw new EtcdError(status.UNKNOWN, "mutex: session is expired");
   return waiter;
@@ -158,7 +162,7 @@ export async function announce(
 /** Removes the waiter from the queue, and returns the store's revision. */
 export async function leave(store: Store, waiter: Waiter, signal: AbortSignal): Promise<number> {
   const command = ifQueued(waiter, { type: "delete", key: waiter.key, ifRevision: null });
-  return as("txn", await writeRelease(store, { keys: [waiter.key], command }, { signal })).revision;
+  return as("txn", await writeRelease(store, { keys: [waiter.key], command, isOfLock: true }, { signal })).revision;
 }
 
 /** The queue, in its order. */

@@ -174,8 +174,16 @@ export class Store {
    * Executes a command soon or never. The deadline allows for a clock that differs from the cluster's.
    * @throws QuorateError
    */
-  writeWithin(command: StoreCommand, timeoutMs = this.#kv.service.polling.timeoutMs): Promise<StoreResult> {
-    return this.write(command, { timeoutMs, deadlineMs: this.#clock.wallMs() + timeoutMs + CLOCK_TOLERANCE_MS });
+  writeWithin(
+    command: StoreCommand,
+    timeoutMs = this.#kv.service.polling.timeoutMs,
+    { signal }: CallOptions = {},
+  ): Promise<StoreResult> {
+    return this.write(command, {
+      signal,
+      timeoutMs,
+      deadlineMs: this.#clock.wallMs() + timeoutMs + CLOCK_TOLERANCE_MS,
+    });
   }
 
   /** Lets `finish` wait for this call, which may still write after its client has gone. */

@@ -71,7 +71,7 @@ export async function executeTransaction(store: Store, request: TxnRequest, call
   const lost = new Set(isWrite ? pastRevisions.filter((revision) => !compaction.keeps(revision)) : []);
   // As for DeleteRange. Other transactions save the cost of a signal.
   const options = deletes(transaction) ? { signal: call.signal } : {};
-  const release = options.signal && { keys: deletedKeys(transaction), guardsMax: roomForGuards(transaction) };
+  const release = options.signal && { keys: deletedKeys(transaction), room: roomIn(transaction) };
   const send = async (entriesMax: number): Promise<StoreResultOf<"txn">> => {
     const command = commandOf(transaction, (each) => limited(failingAt(lost, each), entriesMax));
     if (release) return as("txn", await writeRelease(store, { ...release, command }, options));
@@ -122,10 +122,9 @@ function deletedKeys({ success, failure }: Transaction): Uint8Array[] {
   );
 }
 
-/** Each guard is a transaction with up to two comparisons. */
-function roomForGuards(transaction: Transaction): number {
+function roomIn(transaction: Transaction): { readonly depth: number; readonly parts: number } {
   const { parts, depth } = sizeOf(transaction);
-  return Math.min(TXN_DEPTH_MAX - depth, Math.floor((TXN_PARTS_MAX - parts) / 3));
+  return { depth: TXN_DEPTH_MAX - depth, parts: TXN_PARTS_MAX - parts };
 }
 
 function stepsOf({ parts }: Executed): ExecutedStep[] {

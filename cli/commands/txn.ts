@@ -1,7 +1,8 @@
 /** `kv txn`: reads a transaction from stdin, as text or as JSON, and executes it. */
 import { Command } from "commander";
 import { refusal } from "../../client/base/results.ts";
-import type { NestedTxn } from "../../client/commands/txn-types.ts";
+import type { NestedTxn, Operation } from "../../client/commands/txn-types.ts";
+import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { compressedText } from "../../protocol/config/compression.ts";
 import { exactFileText } from "../../protocol/config/file-text.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
@@ -129,8 +130,14 @@ function jsonIn(text: string): unknown {
 
 /** A transaction that drains a prefix would also delete the keys that its range has no room for. @throws CommandExit */
 async function refuseUnreadDeletion(kv: BytesKv, operations: NestedTxn<Uint8Array>["success"]): Promise<void> {
-  const ranges = operations.filter(({ type }) => type === "page");
-  if (ranges.length === 0 || !operations.some(({ type }) => type === "deleteRange")) return;
+  const prefixOf = (operation: Operation<Uint8Array>): string => {
+    const prefix = "prefix" in operation ? (operation.prefix ?? "") : "";
+    return latin1(typeof prefix === "string" ? utf8(prefix) : prefix);
+  };
+  const deleted = operations.filter(({ type }) => type === "deleteRange").map(prefixOf);
+  const isDeleted = (read: string): boolean => deleted.some((each) => each.startsWith(read) || read.startsWith(each));
+  const ranges = operations.filter((operation) => operation.type === "page" && isDeleted(prefixOf(operation)));
+  if (ranges.length === 0) return;
   const reading = kv.txn().do(...ranges);
   if (isCutOff(reading, await reading.commit())) throw new CommandExit(EXIT.REFUSED, UNREAD_DELETION);
 }

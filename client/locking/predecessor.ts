@@ -6,10 +6,13 @@ import { keyText } from "../../protocol/store/refusal-text.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { onAbort, pause } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
-import { deletedOf } from "../base/results.ts";
+import { deletedOf, expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import type { Queued } from "./queue.ts";
 import { waitUntilDeleted } from "./wait-until-deleted.ts";
+
+/** The `reason` of an error if a key ahead will never leave the queue by itself. */
+export const BLOCKED = "LOCK_BLOCKED";
 
 /** No watch reports the end of a lease without keys. */
 const ASK_AGAIN_MS = 700;
@@ -23,12 +26,10 @@ const READ_AGAIN_MS = { least: 10_000, perKey: 100 };
  */
 export async function outlast(commands: Commands, ahead: readonly Queued[], signal: AbortSignal): Promise<void> {
   const nearest = ahead.at(-1) as Queued;
-  const doubtful = [ahead[0] as Queued, nearest].find(({ lease }) => lease.length === 0);
-  if (doubtful) {
-    if (!(await removeIfOrphaned(commands, doubtful, { signal, timeoutMs: Number.POSITIVE_INFINITY })))
-      await pause(commands.clock, ASK_AGAIN_MS, signal);
-    return;
-  }
+  const options = { signal, timeoutMs: Number.POSITIVE_INFINITY };
+  for (const queued of new Set([ahead[0] as Queued, nearest]))
+    if (await removeIfOrphaned(commands, queued, options)) return;
+  if (nearest.lease.length === 0) return await pause(commands.clock, ASK_AGAIN_MS, signal);
   const { key, revision, lease } = nearest;
   const wait = (until: AbortSignal) => waitUntilDeleted(commands, key, BigInt(revision), until, hex(lease));
   if (ahead.length === 1 || hasSdkName(latin1(key))) return await wait(signal);
@@ -51,26 +52,37 @@ export async function outlast(commands: Commands, ahead: readonly Queued[], sign
  * @throws QuorateError REFUSED or NOT_PERMITTED if such a key cannot be removed, and others
  */
 export async function removeIfOrphaned(commands: Commands, queued: Queued, options: CallOptions): Promise<boolean> {
-  const { key, lease, modRevision, version } = queued;
+  const { key, lease, modRevision } = queued;
   const id = lease.length === 0 ? leaseInName(commands.service.view.cluster, latin1(key)) : undefined;
   if (id === undefined) return false;
-  const blocks = `${keyText(latin1(key))} blocks the lock`;
-  // It has never had a lease, so it may be somebody's data.
-  if (version === 1 && !hasSdkName(latin1(key)))
-    throw new QuorateError("REFUSED", `${blocks}, because it is named after a lease; rename that key, or the lock`);
   const show = () => ({ type: "lease", id: bytesOf(id), keys: false, after: null }) as const;
   // Another client's lease gets NOT_PERMITTED while it exists.
   const hasEnded = (result: StoreResult): boolean => result.type === "refused" && result.code === "LEASE_NOT_FOUND";
   if (!(await commands.repeat(options, show, hasEnded))) return false;
+  const blocks = `${keyText(latin1(key))} blocks the lock`;
+  if (await mayBeData(commands, queued, options)) {
+    const message = `${blocks}, because it is named after a lease; delete or rename that key`;
+    throw new QuorateError("REFUSED", message, { reason: BLOCKED });
+  }
   try {
     await commands.write(options, () => ({ type: "delete", key, ifRevision: modRevision }) as const, deletedOf);
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (error.code === "NOT_PERMITTED") {
       const why = `${blocks}, although its lease has ended; have it deleted`;
-      throw new QuorateError(error.code, `${why}: ${error.message}`, error.detail, error);
+      throw new QuorateError(error.code, `${why}: ${error.message}`, { ...error.detail, reason: BLOCKED }, error);
     }
     if (error.code !== "CONFLICT" && error.code !== "UNKNOWN_OUTCOME") throw error;
   }
   return true;
+}
+
+/** A lock's key is created with its lease. If the history no longer shows that, only the SDK's names are certain. */
+async function mayBeData(commands: Commands, { key, createRevision }: Queued, options: CallOptions): Promise<boolean> {
+  const read = { ...options, consistency: "linearizable" } as const;
+  const getAt = (revision: number) => () => ({ type: "getAt", key, revision }) as const;
+  const { entry } = await commands.read(read, getAt(0), expected("entryAt"));
+  if (entry?.createRevision !== createRevision || !entry.value?.length) return false;
+  const first = await commands.read(read, getAt(createRevision), (result) => result);
+  return first.type === "entryAt" ? first.entry?.lease.length === 0 : !hasSdkName(latin1(key));
 }

@@ -24,7 +24,7 @@ export const WHOLE = new Scope(bytes);
 const FEW = 32;
 
 /** A key in the queue, as it was at `revision`. */
-export interface Queued extends Omit<StoreEntry, "value"> {
+export interface Queued extends Omit<StoreEntry, "value" | "version"> {
   readonly revision: number;
 }
 
@@ -105,6 +105,6 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
   return queueAmong(cluster, prefix, all);
 }
 
-function queuedOf({ key, lease, createRevision, modRevision, version }: StoreEntry, revision: number): Queued {
-  return { key, lease, createRevision, modRevision, version, revision };
+function queuedOf({ key, lease, createRevision, modRevision }: StoreEntry, revision: number): Queued {
+  return { key, lease, createRevision, modRevision, revision };
 }

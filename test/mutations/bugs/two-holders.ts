@@ -8,8 +8,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "store.md, locks, invariant 5: a release deletes only a key that was not taken again since",
     search: "locks",
     file: "apps/etcd/queue-writes.ts",
-    find: "if (cases.length === 0) return",
-    replace: "if (cases.length >= 0) return",
+    find: "if (depthOf(guards) === 0) return",
+    replace: "if (depthOf(guards) >= 0) return",
   },
   {
     name: "search-rewrite-takes-a-key-out-of-its-queue",

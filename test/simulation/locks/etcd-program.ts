@@ -1,7 +1,6 @@
 /**
- * A program that takes locks through the API servers, several times with each lease. It avoids the two known limits:
- * 1. After a Lock or Campaign has failed, no library uses that lease for 15 s.
- * 2. After a library's release has failed, a chosen lease id is never used again.
+ * A program that takes locks through the API servers, several times with each lease. It avoids a known limit: after a
+ * Lock or Campaign has failed, no library uses that lease for 15 s.
  */
 import Long from "long";
 import { leaseBytes } from "../../../apps/etcd/numbers.ts";
@@ -152,10 +151,6 @@ export class EtcdProgram {
       const signal = scene.onWrite("release") ? scene.abortAfter(10 + scene.random.below(100)) : this.#deadline();
       if (await this.#call(`releases ${contender.key}`, (via) => contender.release(via), signal)) return true;
       scene.reach("a release fails");
-      if (contender instanceof Library && !this.#wantedId.isZero()) {
-        session.isOver = true;
-        this.#wantedId = this.#parts.newId();
-      }
       if (count === RELEASES_MAX || scene.random.chance(0.4)) return false;
     }
   }

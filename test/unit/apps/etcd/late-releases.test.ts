@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
-import { type Answer, base64, startApiServer } from "./fixture.ts";
+import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";
 
 const name = base64("l");
 
@@ -92,17 +92,22 @@ test("a release that was slow does not try again with a newer revision", async (
   expect(await read()).toBeUndefined();
 });
 
-test("a late transaction that deletes a lock's key among others changes nothing", async () => {
-  const { kv, one, takes, read } = await started("0");
-  await takes.Lock();
-  await awaitResult(one.clock, kv.put("job/7", ""), 500);
-  const success = ["job/7", (await read()).key].map((key) => ({ request_delete_range: { key: base64(key) } }));
-  const write = vi.spyOn(one.store, "write").mockRejectedValueOnce(new Error("held back"));
-  await expect(one.call("etcdserverpb.KV/Txn", { success })).rejects.toThrow("held back");
-  await takes.Lock();
-  await awaitResult(one.clock, one.store.write(write.mock.calls[0]?.[0] as never), 500);
-  expect(await awaitResult(one.clock, kv.count(), 500)).toBe(2);
-});
+test.for(["0", "66"])(
+  "a late transaction that deletes the key of lease %s among others changes nothing",
+  async (id) => {
+    const { kv, one, takes, read } = await started(id);
+    await takes.Lock();
+    await awaitResult(one.clock, kv.put("job/7", ""), 500);
+    const success = ["job/7", "job/10", "job/11", "job/12", "job/13", (await read()).key].map((key) => ({
+      request_delete_range: { key: base64(key) },
+    }));
+    const write = vi.spyOn(one.store, "write").mockRejectedValueOnce(new Error("held back"));
+    await expect(one.call("etcdserverpb.KV/Txn", { success })).rejects.toThrow("held back");
+    await takes.Lock();
+    await awaitResult(one.clock, one.store.write(write.mock.calls[0]?.[0] as never), 500);
+    expect(await awaitResult(one.clock, kv.count(), 500)).toBe(2);
+  },
+);
 
 test("a library does not adopt an ordinary key, and a plain put-if-absent leaves it alone", async () => {
   const { kv, one, lease, takes, read } = await started("66");
@@ -124,4 +129,34 @@ test("of two keys that one transaction has queued, only one gets the lock", asyn
   one.start("v3lockpb.Lock/Lock", { name, lease: 67 }, new AbortController().signal).then(second, String);
   await one.clock.advance(2_000);
   expect(second).not.toHaveBeenCalled();
+});
+
+/** Runs `before` ahead of each of the server's writes. */
+function precedeWrites({ store }: ApiServer, before: () => Promise<unknown>): void {
+  const write = store.write.bind(store);
+  vi.spyOn(store, "write").mockImplementation((command, options) => before().then(() => write(command, options)));
+}
+
+test.for(["0", "66"])("a slow Unlock of lease %s succeeds through a server that has not seen the Lock", async (id) => {
+  const { one, other, takes } = await started(id);
+  const { key } = await takes.Lock();
+  precedeWrites(one, () => new Promise<void>((resolve) => one.clock.after(1_500, resolve)));
+  const unlocking = one.start("v3lockpb.Lock/Unlock", { key: base64(key) }, new AbortController().signal);
+  await awaitResult(one.clock, unlocking, 5_000);
+  expect((await other.call("etcdserverpb.KV/Range", { key: base64(key) })).kvs).toEqual([]);
+});
+
+test("a key that is named after its lease can be deleted while its owner keeps putting it", async () => {
+  const { kv, one, takes, releases, read } = await started("0");
+  const { key } = await takes.Lock();
+  precedeWrites(one, () => kv.put(key, "alive", { keepTtl: true }));
+  expect([(await releases.DeleteRange()).deleted, await read()]).toEqual([1, undefined]);
+});
+
+test("a Lock that can never be granted says which key blocks it, and leaves the queue", async () => {
+  const { kv, one, lease } = await started("0");
+  await awaitResult(one.clock, kv.put(`l/${BigInt(lease).toString(16)}`, "data"), 500);
+  await one.call("etcdserverpb.Lease/LeaseRevoke", { ID: lease });
+  await expect(one.call("v3lockpb.Lock/Lock", { name })).rejects.toThrow("blocks the lock");
+  expect(await awaitResult(one.clock, kv.count(), 500)).toBe(1);
 });

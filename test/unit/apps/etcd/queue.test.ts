@@ -159,7 +159,7 @@ test("an etcd Lock call that fails after joining the queue does not look refused
 });
 
 test("a waiter for an etcd lock outlasts an outage", async () => {
-  const { cluster, one, lock, readQueue } = await startServers();
+  const { cluster, one, other, lock, readQueue } = await startServers();
   lock(1);
   const waiter = lock(2);
   await readQueue();
@@ -168,7 +168,7 @@ test("a waiter for an etcd lock outlasts an outage", async () => {
     cluster.paused = true;
     return read(command, options);
   });
-  await one.call("v3lockpb.Lock/Unlock", { key: base64("l/1") });
+  await other.call("v3lockpb.Lock/Unlock", { key: base64("l/1") });
   await one.clock.advance(30_000);
   cluster.resume();
   await one.clock.advance(3_000);

@@ -99,7 +99,7 @@ test("kv txn deletes no prefix that its range cannot return whole, and fails if 
   const { kv } = newCluster();
   await kv("import -", [1, 2, 3, 4].map((at) => `{"key":"q/${at}","value":"${"v".repeat(150_000)}"}\n`).join(""));
   expect((await kv("txn", "range --prefix q/\ndelete --prefix q/\n")).code).toBe(4);
-  expect((await kv("txn", "range --prefix q/\n")).code).toBe(1);
+  expect((await kv("txn", "range --prefix q/\ndelete --prefix tmp/\n")).code).toBe(1);
   expect((await kv("count --prefix q/")).out).toBe("4\n");
 });
 

@@ -78,10 +78,10 @@ test("a waiter behind a library's key removes an orphan at the head of the queue
   expect(await done(kv.leader("l"))).toMatchObject({ value: "library" });
 });
 
-test("a lock does not delete a key that is named after a lease, but never had one", async () => {
+test.for(["", "-1"])("a lock does not delete the key jobs/LEASE%s, which never had a lease", async (suffix) => {
   const { clock, kv, done } = await leading();
   const lease = await done(kv.lease(600));
-  await done(kv.put(`jobs/${lease.id}`, "result"));
+  for (const value of ["running", "done"]) await done(kv.put(`jobs/${lease.id}${suffix}`, value));
   await done(lease.release());
   expect(await errorOf(clock, kv.tryLock("jobs"))).toMatchObject({ message: expect.stringContaining("rename") });
   expect(await done(kv.count({ prefix: "jobs/" }))).toBe(1);
