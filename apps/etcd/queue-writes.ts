@@ -4,7 +4,7 @@
  */
 import { bytesOf, EMPTY, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
-import { leaseInName, leasesNamedBy } from "../../protocol/store/lock-queue.ts";
+import { isQueued, leaseInName, leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import {
   type Comparison,
   decodeStoreResult,
@@ -13,6 +13,7 @@ import {
   type StoreCommand,
   type StoreCommandOf,
   type StoreResult,
+  type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
 import { codeOf, timedOut } from "./errors.ts";
@@ -22,8 +23,8 @@ import { as, type CallOptions, type Store } from "./store.ts";
 /** Later, the client may have given up unnoticed, and have taken the lock again through another server. */
 const RETRY_MS_MAX = 1_000;
 /** A key that is newer this many times in a row is being updated, not taken. */
-const ATTEMPTS_ON_WRITES = 2;
-/** Each exact guard copies the command. Beyond this many, one guard covers all keys, also ordinary ones. */
+const ATTEMPTS_ON_WRITES = 3;
+/** Each exact guard copies the command. Beyond this many, a read finds the keys that are queued. */
 const EXACT_GUARDS_MAX = 4;
 
 export function compare(
@@ -72,19 +73,20 @@ interface Guards {
  */
 export async function writeRelease(store: Store, release: Release, options: CallOptions): Promise<StoreResult> {
   const { keys, command, isOfLock, room } = release;
+  const endsAt = store.monotonicMs() + RETRY_MS_MAX;
+  const isYoung = (): boolean => store.monotonicMs() < endsAt;
+  let revision = store.revision;
   let guards = guardsFor(store, keys);
+  if (guards.ifLeased.length > EXACT_GUARDS_MAX) guards = await narrowed(store, guards, options);
   if (depthOf(guards) === 0) return await store.write(command, options);
   const parts = guards.always.length + 3 * depthOf(guards);
   if (room && (depthOf(guards) > room.depth || parts > room.parts || guards.always.length > TXN_LIST_MAX))
     return await store.writeWithin(command, undefined, options);
-  const endsAt = store.monotonicMs() + RETRY_MS_MAX;
-  const isYoung = (): boolean => store.monotonicMs() < endsAt;
-  let revision = store.revision;
   // The server's revision may be outdated. A read is quick even if writes are slow.
   const reading = isOfLock || guards.always.length > 0 ? store.history(options) : null;
   const atStart = reading?.then((read) => (isYoung() ? read.revision : 0)).catch(() => 0);
   for (let failures = 0; ; ) {
-    const isUpdated = failures >= ATTEMPTS_ON_WRITES;
+    const isUpdated = !isOfLock && failures >= ATTEMPTS_ON_WRITES && isYoung();
     const guarded = withGuards(command, guards, { revision, target: isUpdated ? "createRevision" : "modRevision" });
     try {
       const writing = isUpdated ? store.writeWithin(guarded, undefined, options) : store.write(guarded, options);
@@ -105,12 +107,18 @@ export async function writeRelease(store: Store, release: Release, options: Call
 /** Follows `isQueued`. */
 function guardsFor(store: Store, keys: readonly Uint8Array[]): Guards {
   const isNamed = (key: Uint8Array): boolean => leaseInName(store.view.cluster, latin1(key)) !== undefined;
-  const possible = keys.filter((key) => leasesNamedBy(latin1(key)).length > 0);
-  const others = possible.filter((key) => !isNamed(key));
+  const others = keys.filter((key) => !isNamed(key));
   const ifLeased = others.flatMap((key) => leasesNamedBy(latin1(key)).map((lease) => ({ key, lease })));
-  return ifLeased.length > EXACT_GUARDS_MAX
-    ? { always: possible, ifLeased: [] }
-    : { always: possible.filter(isNamed), ifLeased };
+  return { always: keys.filter(isNamed), ifLeased };
+}
+
+/** A key that is not queued now has no holding that this call could be meant to end. */
+async function narrowed(store: Store, { always, ifLeased }: Guards, options: CallOptions): Promise<Guards> {
+  const keys = [...new Set(ifLeased.map(({ key }) => key))];
+  const pages = await Promise.all(keys.map((key) => pageOf(store, key, options)));
+  const entries = pages.flatMap((page) => page?.entries ?? []);
+  const queued = entries.filter(({ key, lease }) => isQueued(store.view.cluster, latin1(key), latin1(lease)));
+  return { always: [...always, ...queued.map(({ key }) => key)], ifLeased: [] };
 }
 
 function depthOf({ always, ifLeased }: Guards): number {
@@ -135,7 +143,7 @@ function withGuards(
 /** A comparison needs the right to read, and a client holds no lock without it. Null if it may read all keys. */
 async function withoutUnreadable(store: Store, guards: Guards, options: CallOptions): Promise<Guards | null> {
   const keys = [...guards.always, ...guards.ifLeased.map(({ key }) => key)];
-  const readable = await Promise.all(keys.map((key) => mayRead(store, key, options)));
+  const readable = await Promise.all(keys.map((key) => pageOf(store, key, options)));
   const hidden = new Set(keys.filter((_, at) => !readable[at]));
   if (hidden.size === 0) return null;
   return {
@@ -151,12 +159,15 @@ function innermost(result: StoreResult, depth: number): StoreResult | null {
   return inner ? innermost(decodeStoreResult(inner), depth - 1) : null;
 }
 
-async function mayRead(store: Store, key: Uint8Array, options: CallOptions): Promise<boolean> {
-  const result = await store.read({ type: "getAt", key, revision: 0 }, options).catch((error: unknown) => {
+/** The key without its value. Null if the client may not read it. */
+async function pageOf(store: Store, key: Uint8Array, options: CallOptions): Promise<StoreResultOf<"pageAt"> | null> {
+  try {
+    const command = { type: "rangeAt", ...only(key), revision: 0, limit: 1, reverse: false, keysOnly: true } as const;
+    return as("pageAt", await store.read(command, options));
+  } catch (error) {
     if (codeOf(error) !== "NOT_PERMITTED") throw error;
     return null;
-  });
-  return result?.type === "entryAt";
+  }
 }
 
 /**

@@ -55,15 +55,18 @@ export async function removeIfOrphaned(commands: Commands, queued: Queued, optio
   const { key, lease, modRevision } = queued;
   const id = lease.length === 0 ? leaseInName(commands.service.view.cluster, latin1(key)) : undefined;
   if (id === undefined) return false;
+  const blocks = `${keyText(latin1(key))} blocks the lock`;
+  const refuse = (): never => {
+    const message = `${blocks}, because it is named after a lease; delete or rename that key`;
+    throw new QuorateError("REFUSED", message, { reason: BLOCKED });
+  };
+  const origin = await originOf(commands, { ...queued, id }, options);
+  if (origin === "data") refuse();
   const show = () => ({ type: "lease", id: bytesOf(id), keys: false, after: null }) as const;
   // Another client's lease gets NOT_PERMITTED while it exists.
   const hasEnded = (result: StoreResult): boolean => result.type === "refused" && result.code === "LEASE_NOT_FOUND";
   if (!(await commands.repeat(options, show, hasEnded))) return false;
-  const blocks = `${keyText(latin1(key))} blocks the lock`;
-  if (await mayBeData(commands, queued, options)) {
-    const message = `${blocks}, because it is named after a lease; delete or rename that key`;
-    throw new QuorateError("REFUSED", message, { reason: BLOCKED });
-  }
+  if (origin === "unknown") refuse();
   try {
     await commands.write(options, () => ({ type: "delete", key, ifRevision: modRevision }) as const, deletedOf);
   } catch (error) {
@@ -77,12 +80,22 @@ export async function removeIfOrphaned(commands: Commands, queued: Queued, optio
   return true;
 }
 
-/** A lock's key is created with its lease. If the history no longer shows that, only the SDK's names are certain. */
-async function mayBeData(commands: Commands, { key, createRevision }: Queued, options: CallOptions): Promise<boolean> {
+/** A lock's key is created with the lease `id` in its name. The history may no longer show that. */
+async function originOf(
+  commands: Commands,
+  { key, createRevision, id }: Queued & { readonly id: string },
+  options: CallOptions,
+): Promise<"lock" | "data" | "unknown"> {
   const read = { ...options, consistency: "linearizable" } as const;
   const getAt = (revision: number) => () => ({ type: "getAt", key, revision }) as const;
   const { entry } = await commands.read(read, getAt(0), expected("entryAt"));
-  if (entry?.createRevision !== createRevision || !entry.value?.length) return false;
+  // The deletion is conditional, so it does nothing to a key that has changed.
+  if (entry?.createRevision !== createRevision) return "lock";
+  const isOfSdk = hasSdkName(latin1(key));
+  // Also the copy of a lock's key from an import.
+  if (isOfSdk && !entry.value?.length) return "lock";
+  if (entry.version === 1) return "data";
   const first = await commands.read(read, getAt(createRevision), (result) => result);
-  return first.type === "entryAt" ? first.entry?.lease.length === 0 : !hasSdkName(latin1(key));
+  if (first.type === "entryAt") return first.entry && latin1(first.entry.lease) === id ? "lock" : "data";
+  return isOfSdk ? "lock" : "unknown";
 }

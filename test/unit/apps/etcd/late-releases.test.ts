@@ -160,3 +160,23 @@ test("a Lock that can never be granted says which key blocks it, and leaves the 
   await expect(one.call("v3lockpb.Lock/Lock", { name })).rejects.toThrow("blocks the lock");
   expect(await awaitResult(one.clock, kv.count(), 500)).toBe(1);
 });
+
+test("a transaction deletes many numbered keys, although they keep being created again", async () => {
+  const { kv, one } = await started("0");
+  const keys = ["job/10", "job/11", "job/12"];
+  precedeWrites(one, () => kv.deletePrefix("job/").then(() => Promise.all(keys.map((key) => kv.put(key, "")))));
+  await one.call("etcdserverpb.KV/Txn", {
+    success: keys.map((key) => ({ request_delete_range: { key: base64(key) } })),
+  });
+  expect(await awaitResult(one.clock, kv.count(), 500)).toBe(0);
+});
+
+test("an Unlock never compares only the creation of a key that keeps being written", async () => {
+  const { kv, one, takes, read } = await started("0");
+  const { key } = await takes.Lock();
+  const pause = () => new Promise<void>((resolve) => one.clock.after(100, resolve));
+  precedeWrites(one, () => pause().then(() => kv.put(key, "again", { keepTtl: true })));
+  const unlocking = one.start("v3lockpb.Lock/Unlock", { key: base64(key) }, new AbortController().signal);
+  await expect(awaitResult(one.clock, unlocking, 3_000)).rejects.toThrow("timed out");
+  expect(await read()).toBeDefined();
+});

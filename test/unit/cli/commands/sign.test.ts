@@ -164,6 +164,7 @@ test("kv sign rejects an invalid file, a missing file and a file for another clu
   expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("--sign-only") });
   expect(await as("bob", "sign", folder.in("missing"))).toMatchObject({ code: 2 });
   const other = new FakeCluster({ clock: systemClock() });
+  writeFileSync(order, "");
   await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
   writeFileSync(path, clusterFileText(other.file));
   expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("another cluster") });

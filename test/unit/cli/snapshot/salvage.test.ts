@@ -367,7 +367,7 @@ test("kv init says that an unconfirmed snapshot may lack acknowledged writes", a
   const file = folder.in("s.qsnap.2-ab.unconfirmed");
   writeFileSync(file, readFileSync(base));
   const founded = await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", file]);
-  expect(founded).toMatchObject({ code: 0, err: expect.stringContaining("acknowledged writes may be missing") });
+  expect(founded).toMatchObject({ code: 4, err: expect.stringContaining("acknowledged writes may be missing") });
 });
 
 test.each([1, 4])("config validate notices a cut or missing snapshot in a restored cluster of %i", async (n) => {

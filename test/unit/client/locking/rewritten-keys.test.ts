@@ -86,3 +86,11 @@ test.for(["", "-1"])("a lock does not delete the key jobs/LEASE%s, which never h
   expect(await errorOf(clock, kv.tryLock("jobs"))).toMatchObject({ message: expect.stringContaining("rename") });
   expect(await done(kv.count({ prefix: "jobs/" }))).toBe(1);
 });
+
+test("a waiter does not wait for its own lease to end, if a marker is named after it", async () => {
+  const { clock, kv, done } = await leading();
+  const lease = await done(kv.lease(600));
+  await done(kv.put(`jobs/${lease.id}`, ""));
+  expect(await errorOf(clock, kv.lock("jobs", { lease }))).toMatchObject({ code: "REFUSED" });
+  expect(await done(kv.get(`jobs/${lease.id}`))).not.toBeNull();
+});
