@@ -7,6 +7,8 @@
  * With `--lies donor` it lies to whoever fetches the state, in the way that `--donor-way` names (lying-donor.ts).
  */
 
+import { rmSync } from "node:fs";
+import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -316,7 +318,11 @@ const config = loadServerConfig(values.config ?? "", { env: {} });
 const logger = openLogger({ level: config.logLevel, replica: config.replica });
 const lies = liesOf(values.lies ?? USUAL.join(","));
 const service: ServiceFactory = lies.has("results") ? (state, level) => new LyingService(state, level) : kvService;
+// It takes turns with kv-server on one data directory, and reads the same state.
+const removeServiceMark = (): void => rmSync(join(config.dataDir, "service.txt"), { force: true });
+removeServiceMark();
 const server = await startServer(config, logger, { service }, partsOf(config, lies, values["donor-way"]));
+removeServiceMark();
 const stop = async (): Promise<void> => {
   await server.stop();
   process.exit(0);

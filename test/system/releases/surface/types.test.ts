@@ -17,6 +17,9 @@ const PARTS = ["Kv() needs more arguments", "Txn(parts).expiring is required", "
 /** In all releases it was a constant. Each restore now has its own, so that no two use the same revisions. */
 const VARIABLE_OFFSET = ".origin.revisionOffset was 4294967296, is number";
 
+/** This constructor is internal too: only `kv.elect` has its arguments. */
+const INTERNAL_LEADERSHIP = "Leadership() has fewer parameters";
+
 const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Only `loadServerConfig` can make a configuration and the view in it, and it sets these.
   [RELEASE.v0_1_0_level0]: [
@@ -73,7 +76,7 @@ test.skipIf(MISSING !== null)(
     );
     for (const release of RELEASES) {
       const breaks = ENTRIES.flatMap((entry) => typeBreaks(program, pathOf(entry, release), pathOf(entry)));
-      const unintended = breaks.filter((text) => !text.endsWith(VARIABLE_OFFSET));
+      const unintended = breaks.filter((text) => !text.endsWith(VARIABLE_OFFSET) && text !== INTERNAL_LEADERSHIP);
       expect.soft([...new Set(unintended)].sort(), release).toEqual(KNOWN[release].toSorted());
     }
   },
