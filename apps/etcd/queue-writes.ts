@@ -77,8 +77,9 @@ export async function writeRelease(store: Store, release: Release, options: Call
   const isYoung = (): boolean => store.monotonicMs() < endsAt;
   let revision = store.revision;
   let guards = guardsFor(store, keys);
-  if (guards.ifLeased.length > EXACT_GUARDS_MAX) guards = await narrowed(store, guards, options);
   if (depthOf(guards) === 0) return await store.write(command, options);
+  const isNarrowed = guards.ifLeased.length > EXACT_GUARDS_MAX;
+  if (isNarrowed) guards = await narrowed(store, guards, options);
   const parts = guards.always.length + 3 * depthOf(guards);
   if (room && (depthOf(guards) > room.depth || parts > room.parts || guards.always.length > TXN_LIST_MAX))
     return await store.writeWithin(command, undefined, options);
@@ -89,7 +90,9 @@ export async function writeRelease(store: Store, release: Release, options: Call
     const isUpdated = !isOfLock && failures >= ATTEMPTS_ON_WRITES && isYoung();
     const guarded = withGuards(command, guards, { revision, target: isUpdated ? "createRevision" : "modRevision" });
     try {
-      const writing = isUpdated ? store.writeWithin(guarded, undefined, options) : store.write(guarded, options);
+      // Without exact guards, only a deadline keeps the write from a later holding.
+      const writing =
+        isUpdated || isNarrowed ? store.writeWithin(guarded, undefined, options) : store.write(guarded, options);
       const result = innermost(await writing, depthOf(guards));
       if (result !== null) return result;
     } catch (error) {
@@ -112,7 +115,7 @@ function guardsFor(store: Store, keys: readonly Uint8Array[]): Guards {
   return { always: keys.filter(isNamed), ifLeased };
 }
 
-/** A key that is not queued now has no holding that this call could be meant to end. */
+/** Keeps the guards of the keys that are queued now. */
 async function narrowed(store: Store, { always, ifLeased }: Guards, options: CallOptions): Promise<Guards> {
   const keys = [...new Set(ifLeased.map(({ key }) => key))];
   const pages = await Promise.all(keys.map((key) => pageOf(store, key, options)));

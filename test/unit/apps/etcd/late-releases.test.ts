@@ -32,7 +32,7 @@ async function started(chosenId: string) {
       one.call("etcdserverpb.KV/Txn", { compare: created(revision), success: [{ request_delete_range: { key } }] }),
   };
   const read = async (): Promise<Answer> => (await one.call("etcdserverpb.KV/Range", { key })).kvs[0];
-  return { kv: service.kv, one, other, lease, takes, releases, read };
+  return { cluster: service.cluster, kv: service.kv, one, other, lease, takes, releases, read };
 }
 
 const cases = ["0", "66"].flatMap((id) =>
@@ -178,5 +178,19 @@ test("an Unlock never compares only the creation of a key that keeps being writt
   precedeWrites(one, () => pause().then(() => kv.put(key, "again", { keepTtl: true })));
   const unlocking = one.start("v3lockpb.Lock/Unlock", { key: base64(key) }, new AbortController().signal);
   await expect(awaitResult(one.clock, unlocking, 3_000)).rejects.toThrow("timed out");
+  expect(await read()).toBeDefined();
+});
+
+test("a deletion of many numbered keys that is held up for long spares a lock that was taken meanwhile", async () => {
+  const { cluster, one, takes, read } = await started("66");
+  const success = ["l/42", "job/10", "job/11"].map((key) => ({ request_delete_range: { key: base64(key) } }));
+  const write = vi.spyOn(one.store, "write").mockRejectedValueOnce(new Error("held back"));
+  await expect(one.call("etcdserverpb.KV/Txn", { success })).rejects.toThrow("held back");
+  await takes.Lock();
+  cluster.paused = true;
+  one.store.write(...(write.mock.calls[0] as Parameters<typeof one.store.write>)).catch(String);
+  await one.clock.advance(16_000);
+  cluster.resume();
+  await one.clock.advance(1_000);
   expect(await read()).toBeDefined();
 });
