@@ -8,7 +8,6 @@ import { isQueued, leaseInName, leasesNamedBy } from "../../protocol/store/lock-
 import {
   type Comparison,
   decodeStoreResult,
-  encodeStoreCommand,
   RELATIONS,
   type StoreCommand,
   type StoreCommandOf,
@@ -19,6 +18,7 @@ import {
 import { codeOf, timedOut } from "./errors.ts";
 import { only } from "./key-range.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
+import { branch } from "./together.ts";
 
 /** Later, the client may have given up unnoticed, and have taken the lock again through another server. */
 const RETRY_MS_MAX = 1_000;
@@ -34,19 +34,6 @@ export function compare(
   number: number,
 ): Comparison {
   return { ...only(key), target: TARGETS.indexOf(target), relation: RELATIONS.indexOf(relation), number, bytes: EMPTY };
-}
-
-export function branch(
-  conditions: Comparison[],
-  success: readonly StoreCommand[],
-  failure: readonly StoreCommand[] = [],
-): StoreCommand {
-  return {
-    type: "txn",
-    conditions,
-    success: success.map(encodeStoreCommand),
-    failure: failure.map(encodeStoreCommand),
-  };
 }
 
 interface Release {

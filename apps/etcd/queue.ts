@@ -23,8 +23,9 @@ import { type Bounds, below, requireKey } from "./key-range.ts";
 import { grantLease } from "./lease-service.ts";
 import { AtRevision, pageCommand } from "./moment.ts";
 import { leaseBytes } from "./numbers.ts";
-import { branch, compare, writeRelease } from "./queue-writes.ts";
+import { compare, writeRelease } from "./queue-writes.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
+import { branch } from "./together.ts";
 
 /** The TTL if the client passes no lease, as in etcd. */
 const LEASE_SECONDS = 60;

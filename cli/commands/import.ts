@@ -4,13 +4,12 @@ import { Command, Option } from "commander";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { ConfigExport } from "../import/config-export.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
-import { LeaseGuard } from "../import/config-leases.ts";
+import { hasCode, LeaseGuard } from "../import/config-leases.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
@@ -34,7 +33,6 @@ import { writeLines } from "./range.ts";
 const IMPORT_TIMEOUT_MS = 15_000;
 
 interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlags {
-  readonly leasedOnly?: true;
   readonly fromEtcd?: readonly string[];
   readonly prefix?: string;
   readonly format?: ConfigFormat;
@@ -178,7 +176,6 @@ function leasedKeysOf({ leasedKeys, leasedTtl, fromEtcd }: ImportOptions): Arriv
 }
 
 const keepsLeased = (options: ImportOptions): boolean => leasedKeysOf(options) !== "skip";
-const isForbidden = (error: unknown): boolean => error instanceof QuorateError && error.code === "NOT_PERMITTED";
 
 /** @throws CommandExit (usage) */
 async function fileCopy(
@@ -214,7 +211,7 @@ async function fileCopy(
           .catch(async (error: unknown) => {
             // An append rule forbids the rewrite, so an interrupted import could otherwise never be completed.
             const stored =
-              isForbidden(error) &&
+              hasCode(error, "NOT_PERMITTED") &&
               (own?.ttl ?? options.ttl) === undefined &&
               (await kv.get(key, { timeLeft: true }).catch(() => null));
             if (!stored || stored.timeLeftMs !== null || !sameBytes(stored.value, value)) throw error;
@@ -224,7 +221,7 @@ async function fileCopy(
     const mayHaveValue = (key: Uint8Array): Promise<boolean> =>
       kv.get(key).then(
         (entry) => entry !== null && entry.value.length > 0,
-        (error: unknown) => isForbidden(error) || Promise.reject(error),
+        (error: unknown) => hasCode(error, "NOT_PERMITTED") || Promise.reject(error),
       );
     const writesLeased = (options.ttl ?? options.keepTtl) !== undefined;
     const guard = options.format && new LeaseGuard(kv, { writesLeased });

@@ -99,6 +99,6 @@ export class LeaseGuard {
   }
 }
 
-function hasCode(error: unknown, code: QuorateError["code"]): error is QuorateError {
+export function hasCode(error: unknown, code: QuorateError["code"]): error is QuorateError {
   return error instanceof QuorateError && error.code === code;
 }

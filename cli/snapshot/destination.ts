@@ -49,7 +49,9 @@ const HEAD_BYTES = 4_096;
 
 /** Only an empty file or a snapshot of the same cluster may be replaced. @throws CommandExit (usage) */
 export function refuseOtherFile(to: Destination, clusterId: string): void {
-  if (to.type === "stdout" || !statOf(to.path)?.isFile() || !statOf(to.path)?.size) return;
+  if (to.type === "stdout") return;
+  const stat = statOf(to.path);
+  if (!stat?.isFile() || stat.size === 0) return;
   const head = readLimited(to.path, HEAD_BYTES).toString("latin1");
   const isSnapshot = head.startsWith(SNAPSHOT_MAGIC);
   const [, owner = clusterId] = /"clusterId": *"(\w+)"/.exec(head) ?? [];
