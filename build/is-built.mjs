@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-const SOURCE_FOLDERS = ["apps", "build", "cli", "client", "platform", "protocol", "server", "storage"];
+const SOURCE_FOLDERS = ["admin", "apps", "build", "cli", "client", "platform", "protocol", "server", "storage"];
 const SOURCES = [...SOURCE_FOLDERS, "package.json", "package-lock.json", "tsconfig.json"];
 
 const statOf = (path) => lstatSync(join(ROOT, path), { throwIfNoEntry: false });

@@ -6,7 +6,7 @@
  */
 
 import { Command } from "commander";
-import { setSecure } from "../client/admin/network.ts";
+import { setSecure } from "../admin/members/network.ts";
 import { knownView } from "../client/files/known-cluster.ts";
 import { readVariable } from "../platform/environment.ts";
 import { addSources } from "../platform/stack-sources.ts";

@@ -5,12 +5,9 @@ import { QuorateError } from "../protocol/base/errors.ts";
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
-import { Administration } from "./admin/administration.ts";
 import { checkOptions, checkSurplus, invalidCall, isRecord, type Known, kindOf } from "./base/options.ts";
-import type { Transport } from "./base/ports.ts";
 import { readClusterFile, readIdentityFile, readOrCreateKeyFile } from "./files/identity-file.ts";
 import { addressesBeside, requireViewFile, viewFile, viewsBeside } from "./files/view-file.ts";
-import type { Governance } from "./governance/governance.ts";
 import type { Kv } from "./kv/kv.ts";
 import {
   type ConnectionOptions,
@@ -22,7 +19,6 @@ import {
   type ServiceConnectionOptions,
 } from "./open.ts";
 import type { ServiceProxy } from "./session/service-proxy.ts";
-import { type AdministratorKey, type AdministratorSigner, isIdentity, usableKey } from "./signers/signer.ts";
 import { wssTransport, wsTransport } from "./transports/transport-ws.ts";
 
 interface Files {
@@ -42,7 +38,7 @@ interface Files {
 
 const CALLS = channel("quorate:call");
 
-const OWN: Known<Files> = { cluster: true, identity: true, viewFile: true, secure: true };
+export const FILE_OPTIONS: Known<Files> = { cluster: true, identity: true, viewFile: true, secure: true };
 
 /** Options of `connectService()`. */
 export interface ConnectServiceOptions extends ServiceConnectionOptions, Files {}
@@ -67,7 +63,7 @@ export interface ConnectOptions<T> extends ConnectionOptions<T>, Files {}
 export async function connect<T = string>(options: ConnectOptions<T>): Promise<Kv<T>> {
   // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
   checkSurplus("connect", arguments[1], "put all options into one object");
-  checkOptions("connect", options, { ...KV_OPTIONS, ...OWN });
+  checkOptions("connect", options, { ...KV_OPTIONS, ...FILE_OPTIONS });
   const keyFile = (path: string): Promise<Identity> => readOrCreateKeyFile(path, newIdentity);
   return open({ ...options, ...(await endsOf(options)), keyFile, trace: CALLS });
 }
@@ -84,12 +80,12 @@ export async function connect<T = string>(options: ConnectOptions<T>): Promise<K
  * ```
  */
 export async function connectService(options: ConnectServiceOptions): Promise<ServiceProxy> {
-  checkOptions("connectService", options, { ...SERVICE_OPTIONS, ...OWN });
+  checkOptions("connectService", options, { ...SERVICE_OPTIONS, ...FILE_OPTIONS });
   return openService({ ...options, ...(await endsOf(options)) });
 }
 
 /** The client saves newer views only if the caller gave `views` or `viewFile`. */
-function viewsFor({
+export function viewsFor({
   cluster,
   views,
   viewFile: keptIn,
@@ -102,7 +98,7 @@ function viewsFor({
   return { ...viewFile(viewsBeside(cluster), addresses), save: () => undefined, saveAddresses: () => undefined };
 }
 
-async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pick<ServiceConnectionOptions, "views">> {
+export async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pick<ServiceConnectionOptions, "views">> {
   const { cluster, identity, transport, secure } = options;
   if (typeof cluster !== "string" && !isRecord(cluster))
     throw invalidCall("connect", `expects the path or the content of cluster.json as cluster, not ${kindOf(cluster)}`);
@@ -130,101 +126,4 @@ async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pick<Servi
 /** Creates keys for a new client. A cluster accepts unknown clients if `clients` in its cluster file is "open". */
 export function newIdentity(): Identity {
   return newIdentityWith(nodeCrypto);
-}
-
-/** Options of `connectAdministration()`. */
-export interface AdministrationConnectOptions
-  extends Pick<ConnectServiceOptions, "cluster" | "views" | "viewFile" | "secure"> {
-  /** The administrators' key files, or the keys themselves: at least the cluster's `administratorThreshold`. */
-  readonly administrators: readonly (string | Identity)[];
-  /** Milliseconds that each call waits for a quorum; 5,000 by default. */
-  readonly timeoutMs?: number | undefined;
-  /** Replaces the WebSocket transport. */
-  readonly transport?: Transport | undefined;
-}
-
-/** Options of `connectAdministration()` that also allow signers. */
-export interface SignerConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
-  readonly administrators: readonly (string | Identity | AdministratorSigner)[];
-  /**
-   * The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file.
-   */
-  readonly identity?: string | Identity | undefined;
-}
-
-const ADMINISTRATION_OPTIONS: Known<SignerConnectOptions> = {
-  ...OWN,
-  views: true,
-  timeoutMs: true,
-  transport: true,
-  administrators: true,
-};
-
-/**
- * Connects as an administrator, who may grant and revoke clients' rights.
- * @throws QuorateError NOT_ADMINISTRATOR, and the errors of `connect`
- * @example
- * ```ts
- * const administration = await connectAdministration({ cluster: ".kv/cluster.json", administrators: [".kv/admin.key"] });
- * await administration.grant({ keys, read: ["shared/"], write: ["alice/"] });
- * await administration.close();
- * ```
- */
-export const connectAdministration: {
-  // The type of a method, so that a stub may also take `AdministrationConnectOptions`.
-  call(options: SignerConnectOptions): Promise<Administration>;
-}["call"] = async (options) => {
-  checkOptions("connectAdministration", options, ADMINISTRATION_OPTIONS);
-  const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
-  const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
-  const identities: AdministratorKey[] = [];
-  for (const keys of administrators)
-    identities.push(typeof keys === "string" ? await readIdentityFile(keys) : usableKey(keys));
-  const views = viewsFor(options);
-  return Administration.open({
-    cluster: file,
-    administrators: identities,
-    identity: identities.length === 0 || identities.some(isIdentity) ? undefined : (await endsOf(options)).identity,
-    crypto: nodeCrypto,
-    transport,
-    timeoutMs,
-    views,
-  });
-};
-
-/** Options of `connectGovernance()`. */
-export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
-  /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
-  readonly identity: string | Identity;
-  /**
-   * Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has
-   * steps.
-   */
-  readonly signer?: AdministratorSigner | undefined;
-}
-
-const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
-  ...OWN,
-  views: true,
-  timeoutMs: true,
-  transport: true,
-  signer: true,
-};
-
-/**
- * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several
- * administrators.
- * @throws QuorateError: the errors of `connect`
- * @example
- * ```ts
- * const governance = await connectGovernance({ cluster: ".kv/cluster.json", identity: ".kv/admin.key" });
- * for (const { id, state, review } of await governance.list()) console.log(id, state, review.title);
- * await governance.close();
- * ```
- */
-export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
-  checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
-  const { Governance } = await import("./governance/governance.ts");
-  const { timeoutMs, signer } = options;
-  return await Governance.open({ timeoutMs, voters: signer && [usableKey(signer)], ...(await endsOf(options)) });
 }

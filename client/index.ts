@@ -26,34 +26,29 @@
  * }
  * ```
  */
-export type { Administration, GrantOptions, LeaderMove } from "./admin/administration.ts";
-export type { ClientList, ClientRights, EffectiveRights } from "./base/client-rights.ts";
-export type { CallTrace } from "./base/tracing.ts";
+export type { Administration, GrantOptions, LeaderMove } from "../admin/administration.ts";
+export type * from "../admin/ballots/proposal-info.ts";
 export {
   type AdministrationConnectOptions,
-  type ConnectOptions,
-  type ConnectServiceOptions,
-  connect,
   connectAdministration,
   connectGovernance,
-  connectService,
   type GovernanceConnectOptions,
-  newIdentity,
   type SignerConnectOptions,
-} from "./connect.ts";
+} from "../admin/connect.ts";
+export type { Governance } from "../admin/governance.ts";
+export type { JointChange } from "../admin/joint-steps.ts";
+export type { ChangeLog, LoggedChange } from "../admin/logged-change.ts";
+export type { LogOptions } from "../admin/reads/reads.ts";
+export type { Description, RightsWords } from "../admin/review/description.ts";
+export type { PartyShare } from "../admin/review/parties.ts";
+export type { Finding, Review } from "../admin/review/review.ts";
+export type { KeyName } from "../admin/review/standard-steps.ts";
+export type { AdministratorSigner, SignContext } from "../admin/signers/signer.ts";
+export type { JoiningParty, ProposedChange } from "../admin/steps.ts";
+export type { ClientList, ClientRights, EffectiveRights } from "./base/client-rights.ts";
+export type { CallTrace } from "./base/tracing.ts";
+export { type ConnectOptions, type ConnectServiceOptions, connect, connectService, newIdentity } from "./connect.ts";
 export { type EnvironmentOptions, optionsFromEnvironment } from "./files/environment-options.ts";
-export type * from "./governance/ballots/proposal-info.ts";
-export type { Governance } from "./governance/governance.ts";
-export type { JointChange } from "./governance/joint-steps.ts";
-export type { ChangeLog, LoggedChange } from "./governance/logged-change.ts";
-export type { LogOptions } from "./governance/reads/reads.ts";
-export type { Description, RightsWords } from "./governance/review/description.ts";
-export type { PartyShare } from "./governance/review/parties.ts";
-export type { Finding, Review } from "./governance/review/review.ts";
-export type { KeyName } from "./governance/review/standard-steps.ts";
-export type { JoiningParty, ProposedChange } from "./governance/steps.ts";
 export { connectMirror } from "./proofs/connect-mirror-node.ts";
 export { verifyReceipt } from "./proofs/verify-receipt-node.ts";
-
 export * from "./public.ts";
-export type { AdministratorSigner, SignContext } from "./signers/signer.ts";

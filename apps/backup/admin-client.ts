@@ -1,10 +1,10 @@
 /**
- * Fetches the parts of a snapshot from replicas, signed and encrypted (client/admin/member-ports.ts). A response has a
+ * Fetches the parts of a snapshot from replicas, signed and encrypted (admin/members/member-ports.ts). A response has a
  * bounded size and the expected type; the caller must verify its content.
  */
-import { DENIED, type Flow, NOT_FOUND } from "../../client/admin/admin-port.ts";
-import { askMember, type MemberAddress } from "../../client/admin/member-ports.ts";
-import type { Asker } from "../../client/admin/network.ts";
+import { DENIED, type Flow, NOT_FOUND } from "../../admin/members/admin-port.ts";
+import { askMember, type MemberAddress } from "../../admin/members/member-ports.ts";
+import type { Asker } from "../../admin/members/network.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";

@@ -5,7 +5,7 @@
  * A member with a full disk drops its checkpoints and takes no more, but still offers the roots that it has signed.
  * Reports do not show those, so the result says only that waiting is useless, not that the present offers are.
  */
-import type { StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../admin/members/replica-status.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 

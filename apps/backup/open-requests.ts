@@ -2,7 +2,7 @@
  * Carries the requests of a replica's fetching code (server/recovery/) over the members' ports. As between replicas, a
  * request has no timeout: the fetch sees the bytes arrive, and decides when to give up.
  */
-import type { Flow } from "../../client/admin/admin-port.ts";
+import type { Flow } from "../../admin/members/admin-port.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { TICK_US } from "../../server/recovery/answer-timeout.ts";

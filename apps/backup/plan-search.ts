@@ -2,7 +2,7 @@
  * Polls the members of one view until their offers allow a plan, and decides how new the snapshot must be
  * (docs/internals/snapshot-format.md, "Saving").
  */
-import { DENIED } from "../../client/admin/admin-port.ts";
+import { DENIED } from "../../admin/members/admin-port.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";

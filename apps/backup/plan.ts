@@ -3,7 +3,7 @@
  * checkpoints, log and roots that each can send. A false offer may spoil a plan (failures.ts). All functions are pure.
  */
 
-import { isSplit, largestGroup } from "../../client/admin/split.ts";
+import { isSplit, largestGroup } from "../../admin/members/split.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";

@@ -5,8 +5,8 @@
  */
 import { rename } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { StatusAnswer } from "../../client/admin/replica-status.ts";
-import { SPLIT_TEXT } from "../../client/admin/split.ts";
+import type { StatusAnswer } from "../../admin/members/replica-status.ts";
+import { SPLIT_TEXT } from "../../admin/members/split.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";

@@ -1,6 +1,6 @@
 /** What the members' status reports tell a save. They are read beside it, so that a silent member delays nothing. */
-import type { StatusAnswer } from "../../client/admin/replica-status.ts";
-import { showsSplit } from "../../client/admin/split.ts";
+import type { StatusAnswer } from "../../admin/members/replica-status.ts";
+import { showsSplit } from "../../admin/members/split.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { fullDisksText } from "./full-disks.ts";
 

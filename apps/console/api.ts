@@ -1,9 +1,9 @@
 /** The messages between the page of `kv ui` and its local server, as JSON. */
 
-import type { StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { ProposalInfo } from "../../admin/ballots/proposal-info.ts";
+import type { StatusAnswer } from "../../admin/members/replica-status.ts";
+import type { Review } from "../../admin/review/review.ts";
 import type { ClientRights } from "../../client/base/client-rights.ts";
-import type { ProposalInfo } from "../../client/governance/ballots/proposal-info.ts";
-import type { Review } from "../../client/governance/review/review.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { LocalReplica } from "./conditions.ts";
 

@@ -6,8 +6,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { domainToASCII } from "node:url";
-import { askerOf } from "../../client/admin/admin-port.ts";
-import { isSecure } from "../../client/admin/network.ts";
+import { askerOf } from "../../admin/members/admin-port.ts";
+import { isSecure } from "../../admin/members/network.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";

@@ -3,12 +3,12 @@
  * an administrator key.
  */
 
-import { realTransport } from "../../client/admin/network.ts";
+import { Governance } from "../../admin/governance.ts";
+import { realTransport } from "../../admin/members/network.ts";
+import { OLDER_RELEASE } from "../../admin/reads/equal-answers.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { quotedBytes } from "../../client/base/text.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
-import { Governance } from "../../client/governance/governance.ts";
-import { OLDER_RELEASE } from "../../client/governance/reads/equal-answers.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -1,9 +1,9 @@
 /** Collects the replicas' status reports and the list of members and administrators for the page. */
 import { setTimeout as pause } from "node:timers/promises";
-import { type Asker, realTransport } from "../../client/admin/network.ts";
-import { askReplica, askReplicas, type StatusAnswer } from "../../client/admin/replica-status.ts";
+import { type Asker, realTransport } from "../../admin/members/network.ts";
+import { askReplica, askReplicas, type StatusAnswer } from "../../admin/members/replica-status.ts";
+import { viewNames } from "../../admin/reads/view-names.ts";
 import { type ClusterChoice, knownAddresses, newestFile } from "../../client/files/known-cluster.ts";
-import { viewNames } from "../../client/governance/reads/view-names.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { Named, StatusReport } from "./api.ts";

@@ -5,9 +5,8 @@ import { canWrap, wrapFile } from "./files.ts";
 import { COLUMNS } from "./prose.ts";
 
 /** Other folders may hold a developer's data. Git cannot be asked, because a source archive has no repository. */
-const FOLDERS = ".ci .github apps build cli client deploy docs examples platform protocol server storage test".split(
-  " ",
-);
+const FOLDERS =
+  ".ci .github admin apps build cli client deploy docs examples platform protocol server storage test".split(" ");
 
 function listFiles(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {

@@ -8,9 +8,9 @@
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { DENIED } from "../../admin/members/admin-port.ts";
 import { type ArchiveWriter, OTHER_HISTORY_FILE, type OtherHistory, rivalLink } from "../../apps/audit/index.ts";
 import type { AdminClient } from "../../apps/backup/index.ts";
-import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";

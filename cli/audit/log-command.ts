@@ -1,5 +1,6 @@
 /** `kv audit log`: prints the changes and statements in an archive while it executes them, oldest first. */
 
+import { describeStatement } from "../../admin/review/describe.ts";
 import {
   type Archive,
   type Audited,
@@ -10,7 +11,6 @@ import {
   viewsOf,
 } from "../../apps/audit/index.ts";
 import type { LeaseId } from "../../client/base/lease.ts";
-import { describeStatement } from "../../client/governance/review/describe.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import type { Globals } from "../input/globals.ts";

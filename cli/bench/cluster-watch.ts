@@ -3,8 +3,8 @@
  * reports a new leader. The replicas' reports are not proven.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import type { Asker } from "../../client/admin/network.ts";
-import { askReplicas, type StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { Asker } from "../../admin/members/network.ts";
+import { askReplicas, type StatusAnswer } from "../../admin/members/replica-status.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";

@@ -3,8 +3,8 @@
  * `process_cpu_seconds_total` in their `/metrics`.
  */
 import { readFileSync } from "node:fs";
-import type { Asker } from "../../client/admin/network.ts";
-import { askReplicas, type Member, memberText } from "../../client/admin/replica-status.ts";
+import type { Asker } from "../../admin/members/network.ts";
+import { askReplicas, type Member, memberText } from "../../admin/members/replica-status.ts";
 import { isThisMachine } from "../../platform/this-machine.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 

@@ -23,7 +23,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set(["CLUSTER_MISMATCH", "REFUSED",
 export async function alarmsBehind(error: unknown, globals: Globals): Promise<readonly string[]> {
   if (!(error instanceof QuorateError && (ASKED_AFTER.has(error.code) || REFUSALS.has(error.code)))) return [];
   try {
-    const { askReplicas } = await import("../../client/admin/replica-status.ts");
+    const { askReplicas } = await import("../../admin/members/replica-status.ts");
     const { askerFor } = await import("./asker.ts");
     const cluster = chooseCluster(globals);
     const { editedLines } = await import("./edited-file.ts");

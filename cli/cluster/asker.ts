@@ -1,8 +1,8 @@
 /** Chooses the key that signs a command's requests to single replicas. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { askerOf } from "../../client/admin/admin-port.ts";
-import type { Asker } from "../../client/admin/network.ts";
+import { askerOf } from "../../admin/members/admin-port.ts";
+import type { Asker } from "../../admin/members/network.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

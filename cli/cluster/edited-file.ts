@@ -1,7 +1,7 @@
 /** Finds out from the replicas' unproven reports whether the user's cluster file, or a replica's, was edited. */
 
-import type { Asker } from "../../client/admin/network.ts";
-import { memberText, type StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { Asker } from "../../admin/members/network.ts";
+import { memberText, type StatusAnswer } from "../../admin/members/replica-status.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { newestFile } from "../../client/files/known-cluster.ts";
 import { hex, utf8 } from "../../protocol/base/bytes.ts";

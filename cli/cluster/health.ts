@@ -1,5 +1,5 @@
 /** What the replicas' reports ask of an operator. It decides between the exit codes 0 and 5 of `kv status`. */
-import { cutOff, isVoting } from "../../client/admin/serving.ts";
+import { cutOff, isVoting } from "../../admin/members/serving.ts";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
 import { weakQuorumOf } from "../../protocol/ordering/view.ts";
 import { type Alarm, LEVEL_ALARM, type ReportedStatus } from "../../protocol/status.ts";

@@ -10,7 +10,7 @@
  *    gains nothing by making the leader look slow.
  */
 
-import type { StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../admin/members/replica-status.ts";
 import { type Mode, type ReplicaId, reachableOf } from "../../protocol/ordering/view.ts";
 
 /**

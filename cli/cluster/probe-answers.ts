@@ -1,9 +1,9 @@
 /**
  * Catches a replica that lies only to clients. The reads are polls, so they go to every replica and are never ordered.
  */
-import type { StatusAnswer } from "../../client/admin/replica-status.ts";
-import { identifyService } from "../../client/admin/reported-service.ts";
-import { isVoting } from "../../client/admin/serving.ts";
+import type { StatusAnswer } from "../../admin/members/replica-status.ts";
+import { identifyService } from "../../admin/members/reported-service.ts";
+import { isVoting } from "../../admin/members/serving.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 // `visit` needs the SDK. Loading it during the probe would use up the timeout of other requests.
 import "../../client/index.ts";

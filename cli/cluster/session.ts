@@ -1,6 +1,6 @@
 /** A command's connection to the cluster. */
 
-import { type Asker, type Network, realTransport } from "../../client/admin/network.ts";
+import { type Asker, type Network, realTransport } from "../../admin/members/network.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { viewStoreOf } from "../../client/files/known-cluster.ts";
 import { chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";

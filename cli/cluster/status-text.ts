@@ -1,11 +1,11 @@
 /** Formats the replicas' unverified reports for `kv status`. */
 
-import { explain, type Verdict } from "../../client/admin/judge.ts";
-import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
-import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
-import { isVoting } from "../../client/admin/serving.ts";
-import { SPLIT_TEXT, showsSplit } from "../../client/admin/split.ts";
-import { SHORT_ID_DIGITS } from "../../client/governance/review/rivals.ts";
+import { explain, type Verdict } from "../../admin/members/judge.ts";
+import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../admin/members/measurements.ts";
+import { levelInForce, levelsIn, type StatusAnswer } from "../../admin/members/replica-status.ts";
+import { isVoting } from "../../admin/members/serving.ts";
+import { SPLIT_TEXT, showsSplit } from "../../admin/members/split.ts";
+import { SHORT_ID_DIGITS } from "../../admin/review/rivals.ts";
 import { versionText } from "../../platform/version.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";

@@ -145,7 +145,7 @@ async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): P
 async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
   const choice = chooseCluster(globals);
   const { askerFor } = await import("../cluster/asker.ts");
-  const { askReplicas } = await import("../../client/admin/replica-status.ts");
+  const { askReplicas } = await import("../../admin/members/replica-status.ts");
   const answers = await askReplicas(await newestFile(choice), REPORT_MS, await askerFor(globals, choice));
   return answers.flatMap(({ status }) =>
     status

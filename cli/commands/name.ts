@@ -2,8 +2,8 @@
 
 import { existsSync } from "node:fs";
 import { Command } from "commander";
-import type { Governance } from "../../client/governance/governance.ts";
-import type { KeyName } from "../../client/governance/review/standard-steps.ts";
+import type { Governance } from "../../admin/governance.ts";
+import type { KeyName } from "../../admin/review/standard-steps.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
 import { helpTail } from "../input/globals.ts";

@@ -4,8 +4,8 @@
  */
 
 import { Command, Option } from "commander";
-import type { Governance } from "../../client/governance/governance.ts";
-import type { JoiningParty, ProposedChange } from "../../client/governance/steps.ts";
+import type { Governance } from "../../admin/governance.ts";
+import type { JoiningParty, ProposedChange } from "../../admin/steps.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";

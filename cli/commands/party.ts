@@ -1,8 +1,8 @@
 /** `kv party`: parties that do not trust each other found a cluster, or join one (protocol section 11, "Founding"). */
 import { join } from "node:path";
 import { Command, Option } from "commander";
+import { isIdentity } from "../../admin/signers/signer.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
-import { isIdentity } from "../../client/signers/signer.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
@@ -132,7 +132,7 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
   }
   const { writeParty } = await import("../party/write-party.ts");
   const { PARTY_FILE_SUFFIX, partyNamedKeys } = await import("../../protocol/governance/party-file.ts");
-  const { keyLines } = await import("../../client/governance/review/screen.ts");
+  const { keyLines } = await import("../../admin/review/screen.ts");
   const party = await writeParty({ directory: dir, name, address, joins, mirrored, signer });
   const partyFile = join(dir, name + PARTY_FILE_SUFFIX);
   const [replica, admin, client] = partyNamedKeys(nodeCrypto, party).map(hex);

@@ -85,7 +85,7 @@ function showCommand(io: Io): Command {
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const { printStanding, linesText } = await import("../proposal/text.ts");
-      const { reviewLines } = await import("../../client/governance/review/review.ts");
+      const { reviewLines } = await import("../../admin/review/review.ts");
       const info = await reading(invocation, options, (governance) => governance.get(id));
       if (invocation.format !== "json") writeReport(io, "stdout", linesText(reviewLines(info.review)));
       await printStanding(invocation, info);

@@ -117,8 +117,8 @@ async function limitsInForce(
   } catch (error) {
     if (!(error instanceof QuorateError && NO_CLIENT.includes(error.code))) throw error;
   }
-  const { askerOf } = await import("../../client/admin/admin-port.ts");
-  const { askReplicas } = await import("../../client/admin/replica-status.ts");
+  const { askerOf } = await import("../../admin/members/admin-port.ts");
+  const { askReplicas } = await import("../../admin/members/replica-status.ts");
   const caller = { globals, io, cluster };
   const asker = askerOf(cluster.file.clusterId, await connectingKey(caller, await administratorsOf(caller, adminKey)));
   const answers = await askReplicas(await newestFile(cluster), globals.timeout ?? DEFAULT_TIMEOUT_MS, asker);

@@ -1,11 +1,11 @@
 /** `kv sign`: adds an administrator's signature to an exported proposal, or to a file of `--sign-only`. */
 
 import { Command } from "commander";
-import { requireAdministrators } from "../../client/admin/statements.ts";
+import { requireAdministrators } from "../../admin/members/statements.ts";
+import { signWith } from "../../admin/signers/signer.ts";
 import { timeText } from "../../client/base/text.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
-import { signWith } from "../../client/signers/signer.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { PROPOSAL_AHEAD_MS_MAX } from "../../protocol/governance/proposal.ts";
@@ -55,7 +55,7 @@ export function signCommand(io: Io): Command {
     .action(async (given: string, options: ProposeOptions, command: Command) => {
       const signing = { ...invocationOf(io, command), options };
       const { signedFileBytes, signProposalFile } = await import("../proposal/file.ts");
-      const { isProposalFile } = await import("../../client/governance/ballots/proposal-file.ts");
+      const { isProposalFile } = await import("../../admin/ballots/proposal-file.ts");
       const bytes = signedFileBytes(given);
       const path = isPipe(given) ? "-" : given;
       if (isProposalFile(bytes)) return await signProposalFile(signing, path, bytes);

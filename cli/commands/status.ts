@@ -3,10 +3,10 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
-import { judge } from "../../client/admin/judge.ts";
-import type { Asker } from "../../client/admin/network.ts";
-import { explainStop, missingQuorum } from "../../client/admin/serving.ts";
-import { showsSplit } from "../../client/admin/split.ts";
+import { judge } from "../../admin/members/judge.ts";
+import type { Asker } from "../../admin/members/network.ts";
+import { explainStop, missingQuorum } from "../../admin/members/serving.ts";
+import { showsSplit } from "../../admin/members/split.ts";
 import { type ClusterChoice, knownAddresses, knownView, newestFile } from "../../client/files/known-cluster.ts";
 import { fileExists } from "../../client/files/variable-files.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -143,7 +143,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const choice = chooseCluster(globals);
       const timeoutMs = globals.timeout ?? STATUS_TIMEOUT_MS;
       const { askerFor } = await import("../cluster/asker.ts");
-      const { viewNames } = await import("../../client/governance/reads/view-names.ts");
+      const { viewNames } = await import("../../admin/reads/view-names.ts");
       const asker = await askerFor(globals, choice);
       const namesIn: Asking["namesIn"] = async (reports) =>
         await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports, timeoutMs);
@@ -228,7 +228,7 @@ async function pollUntil(endMs: number, isDone: (leftMs: number) => Promise<bool
 }
 
 async function openProposals(invocation: Invocation, timeoutMs: number): Promise<ClusterStatus["proposals"]> {
-  const { isOpen } = await import("../../client/governance/ballots/progress.ts");
+  const { isOpen } = await import("../../admin/ballots/progress.ts");
   const signal = AbortSignal.timeout(timeoutMs);
   const all = await reading(invocation, {}, (governance) => governance.list({ signal })).catch((error: unknown) => {
     if (!(error instanceof QuorateError)) throw error;
@@ -253,7 +253,7 @@ async function fetchStatus(
   file: ClusterFile,
   { timeoutMs, asker, namesIn, needsProposals }: Asking,
 ): Promise<ClusterStatus> {
-  const { askReplicas } = await import("../../client/admin/replica-status.ts");
+  const { askReplicas } = await import("../../admin/members/replica-status.ts");
   const reports = await askReplicas(file, timeoutMs, asker);
   const names = await namesIn(reports);
   const replicas = reports.map((report, index) => {

@@ -5,7 +5,7 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { Command, Option } from "commander";
-import type { Network } from "../../client/admin/network.ts";
+import type { Network } from "../../admin/members/network.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { readPublicKey } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

@@ -1,9 +1,9 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
 import { Command, Option } from "commander";
+import type { KeyName } from "../../admin/review/standard-steps.ts";
+import type { MembershipChange } from "../../admin/steps.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
-import type { KeyName } from "../../client/governance/review/standard-steps.ts";
-import type { MembershipChange } from "../../client/governance/steps.ts";
 import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -108,7 +108,7 @@ function showCommand(io: Io): Command {
         const network = await networkOf(io, await askerFor(globals, chooseCluster(globals)));
         const statuses = await statusesOf(network, kv.view, globals.timeout);
         const levels = levelsAmong(kv.view, statuses);
-        const { viewNames } = await import("../../client/governance/reads/view-names.ts");
+        const { viewNames } = await import("../../admin/reads/view-names.ts");
         const reports = statuses.map((status) => ({ replica: status.replica, status }));
         const known = await knownAddresses(chooseCluster(globals));
         const names = (await viewNames(network, known, reports, globals.timeout)) ?? new Map();

@@ -1,7 +1,7 @@
 /** Revokes a client of the user's own party, which needs no administrators. */
 
-import { identifyService } from "../../client/admin/reported-service.ts";
-import { isVoting } from "../../client/admin/serving.ts";
+import { identifyService } from "../../admin/members/reported-service.ts";
+import { isVoting } from "../../admin/members/serving.ts";
 import { knownAddresses, knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";

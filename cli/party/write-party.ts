@@ -4,8 +4,8 @@
  */
 import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { type AdministratorSigner, signWith } from "../../admin/signers/signer.ts";
 import { addressesBeside, viewsBeside } from "../../client/files/view-file.ts";
-import { type AdministratorSigner, signWith } from "../../client/signers/signer.ts";
 import { sshKeyBlob } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";

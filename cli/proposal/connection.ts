@@ -3,10 +3,10 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Command as Parsed } from "commander";
+import type { Governance } from "../../admin/governance.ts";
+import type { AdministratorKey } from "../../admin/signers/signer.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
-import type { Governance } from "../../client/governance/governance.ts";
-import type { AdministratorKey } from "../../client/signers/signer.ts";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -45,7 +45,7 @@ export async function governed<T>(
   keys: readonly AdministratorKey[],
   use: (governance: Governance, identity: Identity) => Promise<T>,
 ): Promise<T> {
-  const { Governance } = await import("../../client/governance/governance.ts");
+  const { Governance } = await import("../../admin/governance.ts");
   const session = {
     ...(await sessionOptionsOf(invocation)),
     voters: keys,

@@ -3,14 +3,14 @@
  * replica's READY, which older clients need to verify the new view.
  */
 
-import { explainRefusal } from "../../client/admin/administration.ts";
-import { requireAdministrators } from "../../client/admin/statements.ts";
+import { explainRefusal } from "../../admin/administration.ts";
+import { requireAdministrators } from "../../admin/members/statements.ts";
+import { soleControl } from "../../admin/review/effects/seats.ts";
+import { administratorNotes, type Plan, planOf, reconfigurationsIn } from "../../admin/review/plan.ts";
+import { effectLines, type Finding, stepLines } from "../../admin/review/review.ts";
+import { changeOf } from "../../admin/review/standard-steps.ts";
+import { type MembershipChange, type ProposedChange, stepsOf } from "../../admin/steps.ts";
 import { levelTooLow } from "../../client/base/results.ts";
-import { soleControl } from "../../client/governance/review/effects/seats.ts";
-import { administratorNotes, type Plan, planOf, reconfigurationsIn } from "../../client/governance/review/plan.ts";
-import { effectLines, type Finding, stepLines } from "../../client/governance/review/review.ts";
-import { changeOf } from "../../client/governance/review/standard-steps.ts";
-import { type MembershipChange, type ProposedChange, stepsOf } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -1,15 +1,15 @@
 /** Reads and signs the file that `kv proposal export` writes. Signing works offline. */
 
-import { knownChain } from "../../client/files/known-cluster.ts";
 import {
   PROPOSAL_FILE_BYTES_MAX,
   type ProposalFile,
   proposalFileText,
   readProposalFile,
   withApproval,
-} from "../../client/governance/ballots/proposal-file.ts";
-import { offlineReviewOf, type ProvenName, proofLines } from "../../client/governance/review/offline.ts";
-import type { Review } from "../../client/governance/review/review.ts";
+} from "../../admin/ballots/proposal-file.ts";
+import { offlineReviewOf, type ProvenName, proofLines } from "../../admin/review/offline.ts";
+import type { Review } from "../../admin/review/review.ts";
+import { knownChain } from "../../client/files/known-cluster.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";

@@ -1,6 +1,6 @@
 /** The options that turn a write command into a joint write. */
 import { type Command, Option } from "commander";
-import type { JointChange } from "../../client/governance/joint-steps.ts";
+import type { JointChange } from "../../admin/joint-steps.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";

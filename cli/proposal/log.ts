@@ -1,9 +1,9 @@
 /** `kv proposal log`: prints past administrative and membership changes, in the format of a proposal's review. */
 
-import type { Governance } from "../../client/governance/governance.ts";
-import type { LoggedChange } from "../../client/governance/logged-change.ts";
-import { descriptionLines } from "../../client/governance/review/describe.ts";
-import type { Description } from "../../client/governance/review/description.ts";
+import type { Governance } from "../../admin/governance.ts";
+import type { LoggedChange } from "../../admin/logged-change.ts";
+import { descriptionLines } from "../../admin/review/describe.ts";
+import type { Description } from "../../admin/review/description.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { Format } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";

@@ -10,15 +10,15 @@ import {
   proveNames,
   readNameProofs,
   selectNamings,
-} from "../../client/governance/ballots/name-proofs.ts";
+} from "../../admin/ballots/name-proofs.ts";
 import {
   namedKeysOf,
   PROPOSAL_FILE_BYTES_MAX,
   type ProposalFile,
   readProposalFile,
-} from "../../client/governance/ballots/proposal-file.ts";
-import type { Governance } from "../../client/governance/governance.ts";
-import type { ProvenName } from "../../client/governance/review/offline.ts";
+} from "../../admin/ballots/proposal-file.ts";
+import type { Governance } from "../../admin/governance.ts";
+import type { ProvenName } from "../../admin/review/offline.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { utf8 } from "../../protocol/base/bytes.ts";

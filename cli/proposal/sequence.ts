@@ -4,14 +4,15 @@
  *
  * A change that would stop the cluster needs `--force`.
  */
-import { askerOf } from "../../client/admin/admin-port.ts";
-import { MemberRequests } from "../../client/admin/member-requests.ts";
-import type { Network } from "../../client/admin/network.ts";
+
+import { askerOf } from "../../admin/members/admin-port.ts";
+import { MemberRequests } from "../../admin/members/member-requests.ts";
+import type { Network } from "../../admin/members/network.ts";
+import { warningsBefore } from "../../admin/reads/absence.ts";
+import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../admin/review/finding.ts";
+import { type Finding, type Review, requireApprovable } from "../../admin/review/review.ts";
+import { STOPS } from "../../admin/review/screen.ts";
 import { systemClock } from "../../client/base/clock.ts";
-import { warningsBefore } from "../../client/governance/absence.ts";
-import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../client/governance/review/finding.ts";
-import { type Finding, type Review, requireApprovable } from "../../client/governance/review/review.ts";
-import { STOPS } from "../../client/governance/review/screen.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";

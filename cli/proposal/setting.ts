@@ -2,11 +2,11 @@
  * The route for a change of rights, a setting or the level without a proposal. With `--sign-only`, it works offline.
  */
 
-import type { Administration } from "../../client/admin/administration.ts";
-import { areAdministrators, nextNumber } from "../../client/admin/statements.ts";
+import type { Administration } from "../../admin/administration.ts";
+import { areAdministrators, nextNumber } from "../../admin/members/statements.ts";
+import { signWith } from "../../admin/signers/signer.ts";
+import { type ProposedChange, stepsOf } from "../../admin/steps.ts";
 import { knownView } from "../../client/files/known-cluster.ts";
-import { type ProposedChange, stepsOf } from "../../client/governance/steps.ts";
-import { signWith } from "../../client/signers/signer.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";

@@ -1,9 +1,9 @@
 /** A connection that signs statements with the available keys, and waits for a joining replica's READY. */
 
-import { askingOver } from "../../client/admin/member-ports.ts";
-import type { Network } from "../../client/admin/network.ts";
-import { readiness } from "../../client/admin/readiness.ts";
-import { ViewAdministration } from "../../client/admin/view-administration.ts";
+import { askingOver } from "../../admin/members/member-ports.ts";
+import type { Network } from "../../admin/members/network.ts";
+import { readiness } from "../../admin/members/readiness.ts";
+import { ViewAdministration } from "../../admin/view-administration.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";

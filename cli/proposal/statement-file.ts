@@ -1,14 +1,8 @@
 /** The route of `kv sign` for a statement of `--sign-only`. The signer sees what an approver of a proposal sees. */
 
-import { descriptionLines } from "../../client/governance/review/describe.ts";
-import { isStandard } from "../../client/governance/review/finding.ts";
-import {
-  effectLines,
-  findingLines,
-  type Review,
-  requireApprovable,
-  validityText,
-} from "../../client/governance/review/review.ts";
+import { descriptionLines } from "../../admin/review/describe.ts";
+import { isStandard } from "../../admin/review/finding.ts";
+import { effectLines, findingLines, type Review, requireApprovable, validityText } from "../../admin/review/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { partyRevocationIn } from "../../protocol/governance/party-access.ts";

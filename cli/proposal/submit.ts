@@ -3,7 +3,7 @@
  * cluster. The routes are loaded on demand, so that `kv` starts quickly.
  */
 
-import type { MembershipChange, ProposedChange } from "../../client/governance/steps.ts";
+import type { MembershipChange, ProposedChange } from "../../admin/steps.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Invocation } from "./connection.ts";

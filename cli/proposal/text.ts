@@ -1,12 +1,12 @@
 /** Formats proposals, and the next steps for the user or the other parties. */
 
-import { isOpen } from "../../client/governance/ballots/progress.ts";
-import type { ProposalInfo, Voter } from "../../client/governance/ballots/proposal-info.ts";
-import { isAbridged } from "../../client/governance/review/effects/phrases.ts";
-import { isStandard } from "../../client/governance/review/finding.ts";
-import { type Finding, type Review, reviewLines } from "../../client/governance/review/review.ts";
-import { SHORT_ID_DIGITS, withheldText } from "../../client/governance/review/rivals.ts";
-import { screenLines } from "../../client/governance/review/screen.ts";
+import { isOpen } from "../../admin/ballots/progress.ts";
+import type { ProposalInfo, Voter } from "../../admin/ballots/proposal-info.ts";
+import { isAbridged } from "../../admin/review/effects/phrases.ts";
+import { isStandard } from "../../admin/review/finding.ts";
+import { type Finding, type Review, reviewLines } from "../../admin/review/review.ts";
+import { SHORT_ID_DIGITS, withheldText } from "../../admin/review/rivals.ts";
+import { screenLines } from "../../admin/review/screen.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { writeOut, writeVerbatim } from "../terminal/io.ts";

@@ -1,12 +1,12 @@
 /** The routes of a proposal: proposing, approving, and finishing. */
 
-import { closed } from "../../client/governance/ballots/finish.ts";
-import { isOpen } from "../../client/governance/ballots/progress.ts";
-import { listMisnamedKeys } from "../../client/governance/ballots/proposal-file.ts";
-import type { ProposalInfo } from "../../client/governance/ballots/proposal-info.ts";
-import type { Governance } from "../../client/governance/governance.ts";
-import { reviewOf } from "../../client/governance/review/review.ts";
-import type { ProposedChange } from "../../client/governance/steps.ts";
+import { closed } from "../../admin/ballots/finish.ts";
+import { isOpen } from "../../admin/ballots/progress.ts";
+import { listMisnamedKeys } from "../../admin/ballots/proposal-file.ts";
+import type { ProposalInfo } from "../../admin/ballots/proposal-info.ts";
+import type { Governance } from "../../admin/governance.ts";
+import { reviewOf } from "../../admin/review/review.ts";
+import type { ProposedChange } from "../../admin/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { shownName } from "../../protocol/governance/names.ts";

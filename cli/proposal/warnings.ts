@@ -1,11 +1,11 @@
 /** Reads what a change without a proposal does to the cluster's pending proposals, quotas and history. */
 
-import { nextNumber } from "../../client/admin/statements.ts";
+import type { SurveyedContext } from "../../admin/ballots/survey.ts";
+import { nextNumber } from "../../admin/members/statements.ts";
+import { OLDER_RELEASE } from "../../admin/reads/equal-answers.ts";
+import { STILL_COMPLETABLE } from "../../admin/review/finding.ts";
+import { type Finding, type Review, type ReviewContext, reviewOf } from "../../admin/review/review.ts";
 import { knownView } from "../../client/files/known-cluster.ts";
-import type { SurveyedContext } from "../../client/governance/ballots/survey.ts";
-import { OLDER_RELEASE } from "../../client/governance/reads/equal-answers.ts";
-import { STILL_COMPLETABLE } from "../../client/governance/review/finding.ts";
-import { type Finding, type Review, type ReviewContext, reviewOf } from "../../client/governance/review/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";

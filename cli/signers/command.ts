@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { addAbortSignal } from "node:stream";
-import { lengthAdvice } from "../../client/signers/signer.ts";
+import { lengthAdvice } from "../../admin/signers/signer.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 import { endTree } from "../running/process-tree.ts";

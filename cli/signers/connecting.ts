@@ -3,12 +3,12 @@
  * stands in for it.
  */
 import { dirname, join } from "node:path";
-import { areAdministrators } from "../../client/admin/statements.ts";
+import { areAdministrators } from "../../admin/members/statements.ts";
+import { reconfigurationsIn } from "../../admin/review/plan.ts";
+import { type AdministratorKey, isIdentity } from "../../admin/signers/signer.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { fileExists } from "../../client/files/variable-files.ts";
-import { reconfigurationsIn } from "../../client/governance/review/plan.ts";
-import { type AdministratorKey, isIdentity } from "../../client/signers/signer.ts";
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf, type Identity } from "../../protocol/crypto/identity.ts";

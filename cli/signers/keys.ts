@@ -4,8 +4,8 @@
  */
 
 import { statSync } from "node:fs";
+import type { AdministratorKey, AdministratorSigner } from "../../admin/signers/signer.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import type { AdministratorKey, AdministratorSigner } from "../../client/signers/signer.ts";
 import { readVariable } from "../../platform/environment.ts";
 import { PUBLIC_KEY_FORMS, readPublicKey } from "../../platform/public-key-file.ts";
 import { readLimited } from "../../platform/read-limited.ts";

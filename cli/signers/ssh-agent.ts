@@ -1,7 +1,7 @@
 /** Signs through an SSH agent (draft-miller-ssh-agent). For an Ed25519 key, the agent signs the bytes as they are. */
 import { connect } from "node:net";
 import { addAbortSignal } from "node:stream";
-import { lengthAdvice } from "../../client/signers/signer.ts";
+import { lengthAdvice } from "../../admin/signers/signer.ts";
 import { sshKeyBlob } from "../../platform/public-key-file.ts";
 import { Writer } from "../../protocol/base/layout.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";

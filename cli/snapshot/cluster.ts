@@ -1,8 +1,9 @@
 /** Connects the backup (apps/backup/) to the cluster that a command has chosen, and follows its views. */
+
+import { askerOf } from "../../admin/members/admin-port.ts";
+import type { Asker } from "../../admin/members/network.ts";
+import { askReplicas, type StatusAnswer } from "../../admin/members/replica-status.ts";
 import { AdminClient, type Saved, type SaveOptions, saveSnapshot } from "../../apps/backup/index.ts";
-import { askerOf } from "../../client/admin/admin-port.ts";
-import type { Asker } from "../../client/admin/network.ts";
-import { askReplicas, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { storedViews, type ViewStore } from "../../client/connections/view-follower.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";

@@ -1,8 +1,8 @@
 /** A snapshot that no quorum has confirmed replaces no backup. It is kept, since it may be the last provable state. */
 import { existsSync } from "node:fs";
 import { rename } from "node:fs/promises";
+import { SPLIT_TEXT } from "../../admin/members/split.ts";
 import type { Doubt } from "../../apps/backup/index.ts";
-import { SPLIT_TEXT } from "../../client/admin/split.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import type { Destination } from "./destination.ts";

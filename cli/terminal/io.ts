@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import type { Readable, Writable } from "node:stream";
-import type { Network } from "../../client/admin/network.ts";
+import type { Network } from "../../admin/members/network.ts";
 import { folded } from "./folding.ts";
 import { terminalBytes, terminalText, withoutGaps } from "./text.ts";
 

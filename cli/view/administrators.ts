@@ -5,10 +5,10 @@
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { AdminSessionOptions } from "../../client/admin/admin-session.ts";
-import type { Administration } from "../../client/admin/administration.ts";
+import type { Administration } from "../../admin/administration.ts";
+import type { AdminSessionOptions } from "../../admin/members/admin-session.ts";
+import type { AdministratorKey } from "../../admin/signers/signer.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
-import type { AdministratorKey } from "../../client/signers/signer.ts";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -72,7 +72,7 @@ export async function administered<T>(
   use: (administration: Administration, identity: Identity) => T | Promise<T>,
 ): Promise<T> {
   const administrators = await administratorsOf(caller, adminKey);
-  const { Administration } = await import("../../client/admin/administration.ts");
+  const { Administration } = await import("../../admin/administration.ts");
   const session = await sessionOptionsOf(caller);
   const open = (identity: Identity) => Administration.open({ ...session, administrators, identity });
   return await withConnection(caller, administrators, open, use);

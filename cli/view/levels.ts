@@ -1,8 +1,8 @@
 /** The levels that members report. They suggest, but do not prove, that an upgrade can succeed. */
 
-import { askMember } from "../../client/admin/member-ports.ts";
-import type { Network } from "../../client/admin/network.ts";
-import { levelInForce, levelsIn } from "../../client/admin/replica-status.ts";
+import { askMember } from "../../admin/members/member-ports.ts";
+import type { Network } from "../../admin/members/network.ts";
+import { levelInForce, levelsIn } from "../../admin/members/replica-status.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";

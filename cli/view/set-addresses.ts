@@ -4,11 +4,11 @@
  */
 
 import { Command, Option } from "commander";
-import { nextNumber, requireAdministrators } from "../../client/admin/statements.ts";
+import { nextNumber, requireAdministrators } from "../../admin/members/statements.ts";
+import { type AdministratorKey, signWith } from "../../admin/signers/signer.ts";
 import { type ClusterChoice, knownAddresses, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { variableFiles } from "../../client/files/variable-files.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
-import { type AdministratorKey, signWith } from "../../client/signers/signer.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

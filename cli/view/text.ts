@@ -1,7 +1,7 @@
 /** Formats a view, and the plan of a change, for `kv view`. */
 
+import type { Plan, Sizes } from "../../admin/review/plan.ts";
 import type { ReplicaState } from "../../client/connections/replicas.ts";
-import type { Plan, Sizes } from "../../client/governance/review/plan.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { filesOf, type Mutation, planted } from "./mutation.ts";
 
 export const ROOT = join(import.meta.dirname, "../..");
-const SOURCES = ["protocol", "platform", "storage", "client", "server", "apps", "cli", "deploy", "examples"];
+const SOURCES = ["protocol", "platform", "storage", "client", "admin", "server", "apps", "cli", "deploy", "examples"];
 const PARTS = [...SOURCES, "test", "package.json", "tsconfig.json", "vitest.config.ts"];
 
 function git(cwd: string, ...args: string[]): string[] {

@@ -3,7 +3,7 @@
  * (protocol section 3, "Client eviction"). Clients are then evicted again and again, and still nothing may be
  * executed twice.
  */
-import type { Administration } from "../../client/admin/administration.ts";
+import type { Administration } from "../../admin/administration.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { administrationIn } from "./registrar.ts";
 import type { World } from "./world.ts";

@@ -2,7 +2,7 @@
  * The administrator of a simulated world: grants the lying client the keys below "a/", less than that, or nothing,
  * again and again, with the production SDK. Correct clients are founding ones and keep all rights.
  */
-import { Administration } from "../../client/admin/administration.ts";
+import { Administration } from "../../admin/administration.ts";
 import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

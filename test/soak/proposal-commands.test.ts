@@ -3,9 +3,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { proposalFileText, withApproval } from "../../admin/ballots/proposal-file.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
-import { proposalFileText, withApproval } from "../../client/governance/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../client/index.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

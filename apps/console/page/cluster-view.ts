@@ -1,6 +1,6 @@
 /** The console's overview page: shows the cluster's health as a headline, a table and two charts. */
 
-import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../admin/members/replica-status.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { Parties } from "../api.ts";

@@ -1,5 +1,5 @@
 /** Turns the reports and measurements of the last minutes into the lines of the charts. */
-import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../admin/members/replica-status.ts";
 
 /** Points of a chart; about one per second. */
 export const POINTS = 120;

@@ -1,6 +1,6 @@
 /** Shows the progress of one consensus instance through PROPOSE, WRITE and ACCEPT at each replica. */
 
-import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../admin/members/replica-status.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import { type Journey, journeyOf, type Lane, milliseconds, type Stage } from "./stages.ts";

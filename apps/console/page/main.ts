@@ -3,8 +3,8 @@
  * server supplies governance data and the status reports, which the page passes to the judge.
  */
 
-import { judge } from "../../../client/admin/judge.ts";
-import { identifyService } from "../../../client/admin/reported-service.ts";
+import { judge } from "../../../admin/members/judge.ts";
+import { identifyService } from "../../../admin/members/reported-service.ts";
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { isKeyRefused } from "../../../client/connections/refused-key.ts";
 import { hex } from "../../../protocol/base/bytes.ts";

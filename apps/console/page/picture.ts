@@ -3,9 +3,9 @@
  * texts are here, so that tests need no browser.
  */
 
-import { explain, type Verdict } from "../../../client/admin/judge.ts";
-import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
-import { cutOff, isVoting, needsNewLeader } from "../../../client/admin/serving.ts";
+import { explain, type Verdict } from "../../../admin/members/judge.ts";
+import type { StatusAnswer } from "../../../admin/members/replica-status.ts";
+import { cutOff, isVoting, needsNewLeader } from "../../../admin/members/serving.ts";
 import { credibleMaximum } from "../../../client/requests/quorum.ts";
 import { reachableOf, type View } from "../../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";

@@ -1,7 +1,7 @@
 /** Sends the page's requests to the local server of `kv ui`. */
 
-import type { ProposalInfo } from "../../../client/governance/ballots/proposal-info.ts";
-import type { ChangeLog } from "../../../client/governance/logged-change.ts";
+import type { ProposalInfo } from "../../../admin/ballots/proposal-info.ts";
+import type { ChangeLog } from "../../../admin/logged-change.ts";
 import type { ClusterAnswer, Grants, ProposalLine, Read, StatusReport } from "../api.ts";
 import type { Condition } from "../conditions.ts";
 

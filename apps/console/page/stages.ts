@@ -1,5 +1,5 @@
 /** Turns the reports about one instance into the bars of the diagram "One batch on its way". */
-import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../admin/members/replica-status.ts";
 import type { InstanceSteps } from "../../../protocol/status.ts";
 import { median } from "./figures.ts";
 

@@ -7,8 +7,8 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { submitStatement } from "../../../admin/members/statements.ts";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
-import { submitStatement } from "../../../client/admin/statements.ts";
 import { systemClock } from "../../../client/base/clock.ts";
 import { storedViews } from "../../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";

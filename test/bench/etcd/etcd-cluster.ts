@@ -9,8 +9,8 @@ import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from "nod
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join, resolve } from "node:path";
 import type { Readable } from "node:stream";
+import { httpBytes } from "../../../admin/members/admin-port.ts";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
-import { httpBytes } from "../../../client/admin/admin-port.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { untilFound } from "../harness/bench-cluster.ts";
 import { BACK_HOST, DelayProxy } from "../harness/delay-proxy.ts";

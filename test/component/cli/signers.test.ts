@@ -11,8 +11,8 @@ import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, type Identity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { encodePartyRevocation } from "../../../protocol/governance/party-access.ts";
+import { steps, view, world } from "../../unit/admin/named-parties.ts";
 import { folderPerTest } from "../../unit/cli/streams.ts";
-import { steps, view, world } from "../../unit/client/governance/named-parties.ts";
 import { Reconfigured } from "../../unit/protocol/view-fixture.ts";
 
 const folder = folderPerTest();

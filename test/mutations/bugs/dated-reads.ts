@@ -2,9 +2,9 @@
 import type { Mutation } from "../mutation.ts";
 
 const DATES = { breaks: "safety", foundBy: "test/unit/service/dated-reads.test.ts" } as const;
-const HORIZON = { breaks: "safety", foundBy: "test/unit/client/governance/reverted-reads.test.ts" } as const;
+const HORIZON = { breaks: "safety", foundBy: "test/unit/admin/reverted-reads.test.ts" } as const;
 const RUNNER = "server/service/command-runner.ts";
-const POLL = "client/governance/reads/equal-answers.ts";
+const POLL = "admin/reads/equal-answers.ts";
 
 export const BUGS: readonly Mutation[] = [
   {

@@ -228,7 +228,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "7: a replica whose id was taken joins with the next unused one",
     foundBy: "test/component/cli/view/view.test.ts",
-    file: "client/governance/review/plan.ts",
+    file: "admin/review/plan.ts",
     find: 'refused === "ID_USED" &&',
     replace: "false &&",
   },

@@ -3,7 +3,7 @@ import type { Mutation } from "../mutation.ts";
 
 const ALARM = { file: "server/archive/split-alarm.ts", foundBy: "test/unit/archive/split-watch.test.ts" };
 const WATCH = { ...ALARM, file: "server/archive/split-watch.ts" };
-const REPORTS = { file: "client/admin/split.ts", foundBy: "test/unit/client/admin/split.test.ts" };
+const REPORTS = { file: "admin/members/split.ts", foundBy: "test/unit/admin/members/split.test.ts" };
 
 export const BUGS: readonly Mutation[] = [
   {

@@ -6,7 +6,7 @@
  * 3. No correct SDK counts a wrong answer of a correct replica.
  * accusations.ts judges contradictions, which a disk that went back unnoticed excuses.
  */
-import { judge, type Verdict } from "../../../client/admin/judge.ts";
+import { judge, type Verdict } from "../../../admin/members/judge.ts";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { LIES, type Observation } from "../../../protocol/ordering/lies.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";

@@ -1,5 +1,5 @@
 /** Stands in for `askMember`: the routes below /snapshot/ of simulated replicas, with its timeouts and progress. */
-import type { askMember, MemberBytes } from "../../../client/admin/member-ports.ts";
+import type { askMember, MemberBytes } from "../../../admin/members/member-ports.ts";
 import { fromHex, latin1 } from "../../../protocol/base/bytes.ts";
 import { encodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
 import type { SnapshotSource } from "../../../server/snapshot/access.ts";

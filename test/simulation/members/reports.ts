@@ -1,8 +1,8 @@
 /** What `kv` learns from a simulated machine. The replica's own code decides what it reports. */
-import type { AbsenceSources } from "../../../client/governance/absence.ts";
-import { STILL_COMPLETABLE } from "../../../client/governance/review/finding.ts";
-import { reviewOf } from "../../../client/governance/review/review.ts";
-import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
+import type { AbsenceSources } from "../../../admin/reads/absence.ts";
+import { STILL_COMPLETABLE } from "../../../admin/review/finding.ts";
+import { reviewOf } from "../../../admin/review/review.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import type { Proposal } from "../../../protocol/governance/proposal.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";

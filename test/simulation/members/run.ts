@@ -4,10 +4,10 @@
  * members that `kv` named are started, and the cluster must serve. At the end, a party may withhold its approval
  * of a proposal that the operator abandons, and send it later.
  */
-import { absenceWarnings } from "../../../client/governance/absence.ts";
-import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../../client/governance/review/finding.ts";
-import { type PlannedChange, reconfigurationsIn } from "../../../client/governance/review/plan.ts";
-import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
+import { absenceWarnings } from "../../../admin/reads/absence.ts";
+import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../../admin/review/finding.ts";
+import { type PlannedChange, reconfigurationsIn } from "../../../admin/review/plan.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";

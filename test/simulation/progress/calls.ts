@@ -1,6 +1,6 @@
 /** Makes each kind of call (bounds.ts) as a correct program, administrator or operator would. */
-import { limitStep } from "../../../client/admin/administration.ts";
-import type { ViewAdministration } from "../../../client/admin/view-administration.ts";
+import { limitStep } from "../../../admin/administration.ts";
+import type { ViewAdministration } from "../../../admin/view-administration.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import { CLIENTS_DEFAULT } from "../../../protocol/base/limits.ts";

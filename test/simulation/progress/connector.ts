@@ -1,8 +1,8 @@
 /**
  * Opens the sessions of one run. Their numbers come from the run, so that earlier runs in the process do not affect it.
  */
-import { Administration } from "../../../client/admin/administration.ts";
-import { ViewAdministration } from "../../../client/admin/view-administration.ts";
+import { Administration } from "../../../admin/administration.ts";
+import { ViewAdministration } from "../../../admin/view-administration.ts";
 import type { Transport } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";

@@ -2,7 +2,7 @@
 /** A backup is complete or says so, and finishes wherever a recovery would (snapshot-format.md, "Saving"). */
 import { existsSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../admin/members/replica-status.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { folderPerTest } from "../../unit/cli/streams.ts";
 import { Administrator, addressAt } from "../administration.ts";

@@ -1,7 +1,7 @@
 // Tier: simulation
 /** Administrators move the leader of whole replicas, with the SDK and in virtual time (protocol section 5). */
 import { expect, test } from "vitest";
-import type { Administration } from "../../../client/admin/administration.ts";
+import type { Administration } from "../../../admin/administration.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { encodeMove } from "../../../protocol/ordering/move.ts";
 import { Administrator } from "../administration.ts";

@@ -1,7 +1,7 @@
 // Tier: simulation
 /** No accepted change strands the cluster (protocol section 7). The soak runs the search with fresh seeds. */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { absenceWarnings } from "../../../client/governance/absence.ts";
+import { absenceWarnings } from "../../../admin/reads/absence.ts";
 import { Views } from "../../../server/membership/views.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";

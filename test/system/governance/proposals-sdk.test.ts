@@ -7,8 +7,8 @@
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { proposalFileText, readProposalFile, withApproval } from "../../../admin/ballots/proposal-file.ts";
 import type { Transport } from "../../../client/base/ports.ts";
-import { proposalFileText, readProposalFile, withApproval } from "../../../client/governance/ballots/proposal-file.ts";
 import { connectGovernance, type Governance, type Identity, newIdentity } from "../../../client/index.ts";
 import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";

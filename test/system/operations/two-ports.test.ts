@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { MemberRequests } from "../../../client/admin/member-requests.ts";
+import { MemberRequests } from "../../../admin/members/member-requests.ts";
 import { systemClock } from "../../../client/base/clock.ts";
 import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { type Identity, parseKeyFile } from "../../../protocol/crypto/identity.ts";

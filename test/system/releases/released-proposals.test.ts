@@ -3,7 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { isStandard } from "../../../client/governance/review/finding.ts";
+import { isStandard } from "../../../admin/review/finding.ts";
 import type { ProposalInfo } from "../../../client/index.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";

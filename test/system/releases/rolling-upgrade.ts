@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { judge } from "../../../client/admin/judge.ts";
+import { judge } from "../../../admin/members/judge.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { TestCluster } from "../../support/cluster.ts";

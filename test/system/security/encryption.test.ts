@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { transformSync } from "esbuild";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { adminGet, askerOf } from "../../../client/admin/admin-port.ts";
+import { adminGet, askerOf } from "../../../admin/members/admin-port.ts";
 import { fromHex, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { type Identity, parseKeyFile } from "../../../protocol/crypto/identity.ts";
 import { temporaryFolder } from "../../support/cluster.ts";

@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable, Writable } from "node:stream";
 import { beforeEach } from "vitest";
+import type { Network } from "../../../admin/members/network.ts";
 import { run } from "../../../cli/program.ts";
 import type { Io } from "../../../cli/terminal/io.ts";
-import type { Network } from "../../../client/admin/network.ts";
 
 class Collector extends Writable {
   readonly isTTY: boolean;

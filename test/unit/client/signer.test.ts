@@ -1,8 +1,8 @@
 /** Signing with an asynchronous signer, and the public key files that stand for one. */
 import { generateKeyPairSync, webcrypto } from "node:crypto";
 import { expect, test, vi } from "vitest";
-import { limitStep } from "../../../client/admin/administration.ts";
-import { type AdministratorSigner, signWith, usableKey } from "../../../client/signers/signer.ts";
+import { limitStep } from "../../../admin/administration.ts";
+import { type AdministratorSigner, signWith, usableKey } from "../../../admin/signers/signer.ts";
 import { publicKeyIn, sshKeyBlob } from "../../../platform/public-key-file.ts";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { keyFileText, newIdentity } from "../../../protocol/crypto/identity.ts";

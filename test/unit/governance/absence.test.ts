@@ -1,12 +1,12 @@
 /** Warnings about unavailable members before a view change. */
 import { describe, expect, test } from "vitest";
+import { Survey } from "../../../admin/ballots/survey.ts";
+import { explainStop, missingQuorum } from "../../../admin/members/serving.ts";
+import { absenceWarnings } from "../../../admin/reads/absence.ts";
+import { planOf, reconfigurationsIn } from "../../../admin/review/plan.ts";
+import type { Finding } from "../../../admin/review/review.ts";
+import type { ProposedChange } from "../../../admin/steps.ts";
 import { withheldLines } from "../../../cli/proposal/text.ts";
-import { explainStop, missingQuorum } from "../../../client/admin/serving.ts";
-import { absenceWarnings } from "../../../client/governance/absence.ts";
-import { Survey } from "../../../client/governance/ballots/survey.ts";
-import { planOf, reconfigurationsIn } from "../../../client/governance/review/plan.ts";
-import type { Finding } from "../../../client/governance/review/review.ts";
-import type { ProposedChange } from "../../../client/governance/steps.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { faultsTolerated, type Member, viewOf } from "../../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";

@@ -1,7 +1,7 @@
 // Tier: slow-unit
 /** Posting and reading ballots while f replicas lie (protocol section 11, "Proposals and ballots"). */
 import { describe, expect, it } from "vitest";
-import { Survey } from "../../../client/governance/ballots/survey.ts";
+import { Survey } from "../../../admin/ballots/survey.ts";
 import { EMPTY, hex } from "../../../protocol/base/bytes.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";

@@ -2,9 +2,9 @@
 /** The states of a proposal, and how it is finished (protocol section 11, "Proposals and ballots"). */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { FinishParts } from "../../../client/governance/ballots/finish.ts";
-import { planOf } from "../../../client/governance/review/plan.ts";
-import type { ProposedChange } from "../../../client/governance/steps.ts";
+import type { FinishParts } from "../../../admin/ballots/finish.ts";
+import { planOf } from "../../../admin/review/plan.ts";
+import type { ProposedChange } from "../../../admin/steps.ts";
 import { hex, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";

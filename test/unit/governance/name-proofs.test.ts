@@ -1,12 +1,7 @@
 /** Which names a carrier of files can and cannot prove to an offline signer (protocol section 11, "Names offline"). */
 import { expect, test } from "vitest";
-import {
-  nameProofsText,
-  proveNames,
-  readNameProofs,
-  selectNamings,
-} from "../../../client/governance/ballots/name-proofs.ts";
-import { listMisnamedKeys, type ProposalFile } from "../../../client/governance/ballots/proposal-file.ts";
+import { nameProofsText, proveNames, readNameProofs, selectNamings } from "../../../admin/ballots/name-proofs.ts";
+import { listMisnamedKeys, type ProposalFile } from "../../../admin/ballots/proposal-file.ts";
 import { type Digest, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { encodeStep } from "../../../protocol/governance/statements.ts";

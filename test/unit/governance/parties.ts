@@ -2,17 +2,18 @@
  * A cluster of several administrators in one process. Ballot stores, routes, executor and client components are real.
  * The network is a function call, all replicas share one executor, and delays are shortened.
  */
-import type { MemberAnswer, MemberRequest } from "../../../client/admin/member-requests.ts";
-import { submitStatement } from "../../../client/admin/statements.ts";
+
+import { BallotBox } from "../../../admin/ballots/ballot-box.ts";
+import { Finisher, type FinishParts } from "../../../admin/ballots/finish.ts";
+import type { FinishOptions, ProposalInfo } from "../../../admin/ballots/proposal-info.ts";
+import { Survey } from "../../../admin/ballots/survey.ts";
+import { Tallies } from "../../../admin/ballots/tally.ts";
+import type { MemberAnswer, MemberRequest } from "../../../admin/members/member-requests.ts";
+import { submitStatement } from "../../../admin/members/statements.ts";
+import { GovernanceReads } from "../../../admin/reads/reads.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
 import { systemClock } from "../../../client/base/clock.ts";
 import type { Clock } from "../../../client/base/ports.ts";
-import { BallotBox } from "../../../client/governance/ballots/ballot-box.ts";
-import { Finisher, type FinishParts } from "../../../client/governance/ballots/finish.ts";
-import type { FinishOptions, ProposalInfo } from "../../../client/governance/ballots/proposal-info.ts";
-import { Survey } from "../../../client/governance/ballots/survey.ts";
-import { Tallies } from "../../../client/governance/ballots/tally.ts";
-import { GovernanceReads } from "../../../client/governance/reads/reads.ts";
-import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
 import type { Session } from "../../../client/session/session.ts";
 import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";

@@ -8,8 +8,8 @@ import {
   proposalFileText,
   readProposalFile,
   withApproval,
-} from "../../../client/governance/ballots/proposal-file.ts";
-import { Survey } from "../../../client/governance/ballots/survey.ts";
+} from "../../../admin/ballots/proposal-file.ts";
+import { Survey } from "../../../admin/ballots/survey.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { Writer } from "../../../protocol/base/layout.ts";

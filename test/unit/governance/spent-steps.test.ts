@@ -3,8 +3,8 @@
  * A step that was executed or overtaken cannot run again, so neither a review nor a proposal's state may count on it.
  */
 import { expect, it } from "vitest";
-import { Survey } from "../../../client/governance/ballots/survey.ts";
-import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
+import { Survey } from "../../../admin/ballots/survey.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";

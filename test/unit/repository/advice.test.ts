@@ -30,7 +30,7 @@ test("messages in the source code suggest only kv commands and options that exis
   const program = buildProgram(testIo(), () => undefined);
   const faults: string[] = [];
   let advised = 0;
-  for (const folder of ["protocol", "platform", "storage", "client", "server", "apps", "cli"]) {
+  for (const folder of ["protocol", "platform", "storage", "client", "admin", "server", "apps", "cli"]) {
     for (const file of readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })) {
       if (!file.endsWith(".ts")) continue;
       const code = readFileSync(join(root, folder, file), "utf8").replace(/\/\*[\s\S]*?\*\/|^\s*\/\/.*$/gm, "");

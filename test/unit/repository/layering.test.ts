@@ -5,7 +5,7 @@ import { dirname, join, normalize, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 
 const root = join(import.meta.dirname, "../../..");
-const tops = ["protocol", "platform", "storage", "client", "apps", "cli", "server", "examples", "test"];
+const tops = ["protocol", "platform", "storage", "client", "admin", "apps", "cli", "server", "examples", "test"];
 
 function sources(directory: string): string[] {
   return readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
@@ -50,8 +50,8 @@ const shared = ["protocol", "platform", "storage"];
  */
 function layerOf(path: string): string {
   const [first, second, third] = path.split("/");
+  if (path === "server/config.ts" || path === "client/index.ts") return path;
   if (first !== "server" && first !== "apps") return first ?? "";
-  if (path === "server/config.ts") return path;
   return third === undefined ? first : `${first}/${second}`;
 }
 
@@ -61,6 +61,9 @@ const allowed: Record<string, readonly string[]> = {
   platform: ["protocol", "platform"],
   storage: ["protocol", "platform", "storage"],
   client: ["protocol", "platform", "client"],
+  admin: ["protocol", "platform", "client", "admin"],
+  // The package's entry, which nothing below the command line imports.
+  "client/index.ts": ["protocol", "client", "admin"],
   "server/config.ts": [...shared, "server/ports"],
   ...Object.fromEntries(
     layers.map((layer, height) => [
@@ -71,15 +74,25 @@ const allowed: Record<string, readonly string[]> = {
   server: [...shared, "server", "server/config.ts", ...layers],
   "apps/audit": [...shared, "server/service", "server/recovery", "server/snapshot", "apps/audit"],
   // A backup fetches a checkpoint as a replica does.
-  "apps/backup": ["protocol", "client", "server/recovery", "server/snapshot", "server/replica/heap.ts", "apps/backup"],
-  "apps/console": ["protocol", "platform", "client", "server/network/admin/admin-access.ts", "apps/console"],
-  "apps/etcd": ["protocol", "platform", "client", "apps/etcd"],
+  "apps/backup": [
+    "protocol",
+    "client",
+    "admin",
+    "server/recovery",
+    "server/snapshot",
+    "server/replica/heap.ts",
+    "apps/backup",
+  ],
+  "apps/console": ["protocol", "platform", "client", "admin", "server/network/admin/admin-access.ts", "apps/console"],
+  "apps/etcd": ["protocol", "platform", "client", "admin", "apps/etcd"],
   "apps/mirror": ["protocol", "platform", "client", "apps/mirror"],
   cli: [
     ...["audit", "backup", "console", "etcd", "mirror"].map((app) => `apps/${app}/index.ts`),
     "protocol",
     "platform",
     "client",
+    "client/index.ts",
+    "admin",
     "server",
     "server/config.ts",
     "cli",
@@ -99,15 +112,12 @@ function violations(text: string, file: string): string[] {
 /** The sub-folders of these folders, from the top. Each may import those below it; loose files may import all. */
 const subFolders: Record<string, readonly string[]> = {
   client: [
-    "governance",
     "kv",
     "proofs",
     "cache",
     "locking",
     "leases",
     "commands",
-    "admin",
-    "signers",
     "session",
     "watch",
     "requests",
@@ -116,6 +126,7 @@ const subFolders: Record<string, readonly string[]> = {
     "transports",
     "base",
   ],
+  admin: ["ballots", "reads", "review", "members", "signers"],
   protocol: ["proofs", "config", "governance", "gateway", "membership", "ordering", "store", "crypto", "base"],
   "server/consensus": [
     "leader-change",
@@ -183,7 +194,7 @@ describe("source code layering", () => {
   });
 
   it("the review of proposals imports only itself, protocol/ and two files of client/base/, and neither waits nor reads a clock", () => {
-    const isOwn = (file: string): boolean => file.startsWith("client/governance/review/");
+    const isOwn = (file: string): boolean => file.startsWith("admin/review/");
     const base = ["client/base/text.ts", "client/base/client-rights.ts"];
     const own = [...files].filter(([file]) => isOwn(file) || base.includes(file));
     expect(own.length).toBeGreaterThan(20);

@@ -16,6 +16,7 @@ const FOLDERS = [
   "apps",
   "cli",
   "client",
+  "admin",
   "deploy",
   "docs",
   "examples",

@@ -1,7 +1,7 @@
 /** The page "Parties": who runs the replicas, how far apart they are, and who administers the cluster. */
 
-import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../../../client/admin/measurements.ts";
-import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
+import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../../../admin/members/measurements.ts";
+import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
 import { SINCE } from "../../../../protocol/base/levels.ts";
 import { hostPort } from "../../../../protocol/config/host-name.ts";
 import { partyOf } from "../../../../protocol/governance/names.ts";

@@ -1,5 +1,5 @@
 /** Elements shared by the governance pages. Text from other parties is always rendered as a text node. */
-import type { Description, Field } from "../../../../client/governance/review/description.ts";
+import type { Description, Field } from "../../../../admin/review/description.ts";
 import { shownName } from "../../../../protocol/governance/names.ts";
 import type { Named, ReadProblem } from "../../api.ts";
 import { type Attributes, button, type Child, make, write } from "../dom.ts";

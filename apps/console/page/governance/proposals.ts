@@ -1,11 +1,11 @@
 /** The list of proposals, and the page for one proposal. The console signs nothing; it shows the commands to run. */
 
+import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
+import { isAbridged } from "../../../../admin/review/effects/phrases.ts";
+import { isStandard, SOLE_CONTROL } from "../../../../admin/review/finding.ts";
+import type { Finding, Review } from "../../../../admin/review/review.ts";
+import { detailLines, listTerms } from "../../../../admin/review/screen.ts";
 import { timeText } from "../../../../client/base/text.ts";
-import type { ProposalInfo } from "../../../../client/governance/ballots/proposal-info.ts";
-import { isAbridged } from "../../../../client/governance/review/effects/phrases.ts";
-import { isStandard, SOLE_CONTROL } from "../../../../client/governance/review/finding.ts";
-import type { Finding, Review } from "../../../../client/governance/review/review.ts";
-import { detailLines, listTerms } from "../../../../client/governance/review/screen.ts";
 import type { Named, ProposalLine } from "../../api.ts";
 import { addressOf } from "../address.ts";
 import { type Child, make, time } from "../dom.ts";

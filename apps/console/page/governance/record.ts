@@ -1,6 +1,7 @@
 /** The page "Record": what administrators have changed, when, and who signed it. */
+
+import type { ChangeLog, LoggedChange } from "../../../../admin/logged-change.ts";
 import { timeText } from "../../../../client/base/text.ts";
-import type { ChangeLog, LoggedChange } from "../../../../client/governance/logged-change.ts";
 import { addressOf } from "../address.ts";
 import { type Child, make, time } from "../dom.ts";
 import { capital, described, heading, quiet, whoAll } from "./parts.ts";

@@ -2,6 +2,7 @@
 /** What `kv ui` exposes, and to whom: the page, its Content Security Policy, the client key and the token files. */
 import { readFileSync, statSync } from "node:fs";
 import { expect, test } from "vitest";
+import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
 import type { ClusterAnswer } from "../../../../apps/console/api.ts";
 import type { Condition, LocalReplica } from "../../../../apps/console/conditions.ts";
 import { contentPolicy, openConsole } from "../../../../apps/console/console-server.ts";
@@ -11,7 +12,6 @@ import { withoutWaiting } from "../../../../apps/console/status-reports.ts";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
 import { openerOf, writeRedirect } from "../../../../cli/terminal/open-browser.ts";
-import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { folderPerTest } from "../../../unit/cli/streams.ts";
 
 const folder = folderPerTest();

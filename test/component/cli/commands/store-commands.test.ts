@@ -2,7 +2,7 @@
 /** The commands that need level 2, run end to end against fake replicas with the real service. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import type { Network } from "../../../../client/admin/network.ts";
+import type { Network } from "../../../../admin/members/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { Kv } from "../../../../client/kv/kv.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";

@@ -3,9 +3,9 @@
 import { writeFileSync } from "node:fs";
 import { PassThrough } from "node:stream";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import type { Network } from "../../../../admin/members/network.ts";
 import { run as runWith } from "../../../../cli/program.ts";
 import * as keys from "../../../../cli/signers/keys.ts";
-import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { readIdentityFile } from "../../../../client/files/identity-file.ts";
 import { keyFileText } from "../../../../protocol/crypto/identity.ts";

@@ -3,9 +3,9 @@
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import type { Network } from "../../../../admin/members/network.ts";
 import { membersIn } from "../../../../cli/commands/dev.ts";
 import * as signerKeys from "../../../../cli/signers/keys.ts";
-import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers, knownView } from "../../../../client/files/known-cluster.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";

@@ -6,7 +6,7 @@ import { connect, type Socket } from "node:net";
 import { buffer, text } from "node:stream/consumers";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
-import { adminGet } from "../../../../client/admin/admin-port.ts";
+import { adminGet } from "../../../../admin/members/admin-port.ts";
 import { type Digest, sameBytes } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";

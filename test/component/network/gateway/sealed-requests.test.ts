@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, onTestFinished, test } from "vitest";
-import { MemberRequests } from "../../../../client/admin/member-requests.ts";
+import { MemberRequests } from "../../../../admin/members/member-requests.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { wsTransport } from "../../../../client/transports/transport-ws.ts";
 import { type Digest, EMPTY, hex, latin1, sameBytes, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -2,13 +2,13 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
 import { addressOf, routeIn } from "../../../../apps/console/page/address.ts";
 import { roundUp, shortNumber, Throughput } from "../../../../apps/console/page/figures.ts";
 import { parentOf } from "../../../../apps/console/page/folders.ts";
 import { formattedJson } from "../../../../apps/console/page/formatted-json.ts";
 import { journeyOf } from "../../../../apps/console/page/stages.ts";
 import { bytesIn, lineOf, shownValue } from "../../../../apps/console/page/value-text.ts";
-import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 64 });

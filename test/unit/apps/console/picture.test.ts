@@ -1,10 +1,10 @@
 /** The console's cluster summary: the leader, lagging replicas, and verdicts. */
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
+import type { Verdict } from "../../../../admin/members/judge.ts";
+import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
 import { ALARM_ADVICE } from "../../../../apps/console/page/alarm-advice.ts";
 import { type Known, named, pictureOf } from "../../../../apps/console/page/picture.ts";
-import type { Verdict } from "../../../../client/admin/judge.ts";
-import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import type { ReportedStatus } from "../../../../protocol/status.ts";
 
 const DIGEST = "ab".repeat(32);

@@ -1,7 +1,7 @@
 /** Renders the console's page of a pending proposal without a browser. */
 import { vi } from "vitest";
-import type { ProposalInfo } from "../../../../client/governance/ballots/proposal-info.ts";
-import type { Review } from "../../../../client/governance/review/review.ts";
+import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
+import type { Review } from "../../../../admin/review/review.ts";
 
 /** Imported by a variable, because the page is type-checked separately, with the DOM's types. */
 const PAGE = "../../../../apps/console/page/governance/proposals.ts";

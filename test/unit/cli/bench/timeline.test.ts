@@ -2,12 +2,12 @@
 /** The benchmark timeline: per-interval counts, the longest gap between responses, and replica events. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
 import { latencyHistogram, runPhase } from "../../../../cli/bench/closed-loop.ts";
 import { ClusterNews } from "../../../../cli/bench/cluster-watch.ts";
 import { CpuTotal } from "../../../../cli/bench/cpu.ts";
 import { intervalJson, reportOf, reportText, timelineText } from "../../../../cli/bench/report.ts";
 import { type Interval, opsPerSecond, Timeline } from "../../../../cli/bench/timeline.ts";
-import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 
 /** A timeline on a clock that the test sets. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { bodyOf } from "../../../../client/admin/admin-port.ts";
+import { bodyOf } from "../../../../admin/members/admin-port.ts";
 
 test("kv stops reading an endless HTTP response from a replica's admin port at the size limit", async () => {
   const endless = new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1024)) });

@@ -1,7 +1,7 @@
 /** Which port of a replica `kv` queries, and what it reports if neither responds. */
 import { expect, test } from "vitest";
-import { askerOf } from "../../../../client/admin/admin-port.ts";
-import { askMember } from "../../../../client/admin/member-ports.ts";
+import { askerOf } from "../../../../admin/members/admin-port.ts";
+import { askMember } from "../../../../admin/members/member-ports.ts";
 import type { ChannelEvents, Transport } from "../../../../client/base/ports.ts";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";

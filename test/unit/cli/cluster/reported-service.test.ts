@@ -1,7 +1,7 @@
 /** Which service the replicas' reports prove. */
 import { expect, test } from "vitest";
+import { identifyService } from "../../../../admin/members/reported-service.ts";
 import { mayHaveOwnClients } from "../../../../cli/party/own-clients.ts";
-import { identifyService } from "../../../../client/admin/reported-service.ts";
 import type { ReportedStatus } from "../../../../protocol/status.ts";
 
 const [STORE, OTHER] = [{ service: "store" }, { service: "other" }];

@@ -4,7 +4,7 @@ import { chmodSync, writeFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
 import { signKeyIn } from "../../../../cli/input/public-keys.ts";
 import { readAdministratorKey } from "../../../../cli/signers/keys.ts";
-import { connect, connectAdministration } from "../../../../client/connect.ts";
+import { connect, connectAdministration } from "../../../../client/index.ts";
 import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";

@@ -1,7 +1,7 @@
 /** `kv client encryption`, and the clients that `kv view show` names, on fake replicas and fake admin ports. */
 import { writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";
-import type { Network } from "../../../../client/admin/network.ts";
+import type { Network } from "../../../../admin/members/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";

@@ -3,8 +3,8 @@
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";
+import type { Network } from "../../../../admin/members/network.ts";
 import { writeOrderFile } from "../../../../cli/view/order-file.ts";
-import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers } from "../../../../client/files/known-cluster.ts";
 import { fromHex, hex } from "../../../../protocol/base/bytes.ts";

@@ -1,15 +1,15 @@
 /** Files that would need many times their size in memory are refused at a stated limit. */
 import { writeFileSync } from "node:fs";
 import { afterAll, expect, it } from "vitest";
+import { readProposalFile } from "../../../../admin/ballots/proposal-file.ts";
 import { orderIn } from "../../../../cli/view/order-file.ts";
-import { readProposalFile } from "../../../../client/governance/ballots/proposal-file.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { jsonExcess, longList } from "../../../../protocol/base/json-limits.ts";
 import { clusterFileFrom } from "../../../../protocol/config/file-text.ts";
 import { partyFrom } from "../../../../protocol/config/party-text.ts";
 import { keySchema, parseClusterFile } from "../../../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
-import { view } from "../../client/governance/named-parties.ts";
+import { view } from "../../admin/named-parties.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
 import { kv, temporaryFolder } from "../streams.ts";
 

@@ -1,13 +1,13 @@
 /** What an approver sees on screen when the proposer chose its text to mislead. */
 import { describe, expect, it } from "vitest";
+import { reviewLines } from "../../../../admin/review/review.ts";
 import { run } from "../../../../cli/program.ts";
 import { folded } from "../../../../cli/terminal/folding.ts";
 import { writeErr, writeOut, writeReport } from "../../../../cli/terminal/io.ts";
 import { oneLine, tableText } from "../../../../cli/terminal/text.ts";
 import { quoted } from "../../../../client/base/text.ts";
-import { reviewLines } from "../../../../client/governance/review/review.ts";
 import { newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
-import { reviewed, steps } from "../../client/governance/named-parties.ts";
+import { reviewed, steps } from "../../admin/named-parties.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
 import { kv, type TestIo, testIo } from "../streams.ts";
 

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
-import type { Network } from "../../../../client/admin/network.ts";
+import type { Network } from "../../../../admin/members/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";

@@ -1,9 +1,9 @@
 /** A wrong argument never widens a write, and a call refuses what it would ignore. */
 import { describe, expect, test, vi } from "vitest";
-import { Administration } from "../../../../client/admin/administration.ts";
-import { Governance } from "../../../../client/governance/governance.ts";
-import { checkChange } from "../../../../client/governance/governance-options.ts";
-import { jointStep } from "../../../../client/governance/joint-steps.ts";
+import { Administration } from "../../../../admin/administration.ts";
+import { Governance } from "../../../../admin/governance.ts";
+import { checkChange } from "../../../../admin/governance-options.ts";
+import { jointStep } from "../../../../admin/joint-steps.ts";
 import { compare, json, type Kv, op } from "../../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";

@@ -1,10 +1,10 @@
 /** The options `ttl`, `keepTtl` and `timeLeft`, with the real service (docs/internals/store.md, "Keys with a TTL"). */
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
+import { jointStep } from "../../../../admin/joint-steps.ts";
 import { bytes } from "../../../../client/base/codecs.ts";
 import type { ExpiryOptions } from "../../../../client/base/kv-types.ts";
 import type { NestedTxn } from "../../../../client/commands/txn-types.ts";
-import { jointStep } from "../../../../client/governance/joint-steps.ts";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { SessionNumbers } from "../../../../client/requests/session-opening.ts";

@@ -1,0 +1,105 @@
+/** The SDK's information about a proposal, and the options of the calls that act on one. */
+import type { CallOptions } from "../../client/base/kv-types.ts";
+import type { Finding, Review } from "../review/review.ts";
+
+/**
+ * - `pending`: it has too few approvals.
+ * - `approved`: it has enough, and no step is done. Anyone can finish it.
+ * - `partly-done`: some steps are done. The others need `finish`, and more approvals if the administrators have
+ *   changed.
+ * - `done`: all steps are executed, or their effect is already in place.
+ * - `void`: a step can never be executed. Others may be done, or stay executable until it expires.
+ * - `expired`: its validity period has ended. Some steps may be done.
+ * - `superseded`: it was approved, and a later change has been made since. The cluster does not remember whether it was
+ *   executed before that. This is usual below level 6, which keeps no record.
+ */
+export type ProposalState = "pending" | "approved" | "partly-done" | "done" | "void" | "expired" | "superseded";
+
+/** The state of one step of a proposal. An invitation has the state of the change that it prepares. */
+export interface StepInfo {
+  readonly state: "waiting" | "done" | "void" | "superseded";
+  /** Why the step is void or superseded; otherwise null. */
+  readonly reason: string | null;
+}
+
+/** An administrator that has approved or rejected a proposal. */
+export interface Voter {
+  /** The signing key: 64 hexadecimal digits. */
+  readonly key: string;
+  readonly name: string | null;
+  /** When the ballot was cast, in milliseconds since 1970, as stated by the administrator. */
+  readonly castMs: number;
+}
+
+/** A proposal with its ballots and its state. It is JSON-serializable. */
+export interface ProposalInfo {
+  /** The proposal's id: 64 hexadecimal digits. */
+  readonly id: string;
+  readonly state: ProposalState;
+  /** Why the proposal is void, expired or superseded, in one line; otherwise null. */
+  readonly reason: string | null;
+  /** The approvals of current administrators, oldest first. */
+  readonly approvals: readonly Voter[];
+  /** Rejections are advisory: they do not block the proposal. */
+  readonly rejections: readonly Voter[];
+  /** The number of approvals currently required. */
+  readonly needed: number;
+  /** The state of each step, in the order of `review.steps`. */
+  readonly steps: readonly StepInfo[];
+  readonly review: Review;
+}
+
+/** A progress report from `finish`. */
+export interface FinishProgress {
+  /** The zero-based index of the step. */
+  readonly step: number;
+  /** A one-line status. The same text may be reported repeatedly while a step waits for a replica. */
+  readonly text: string;
+  /** Further detail, or null. */
+  readonly detail: string | null;
+}
+
+/** Options of `Governance.finish`. `timeoutMs` limits each request. */
+export interface FinishOptions extends CallOptions {
+  /** Milliseconds to wait until a joining replica has the state; 10 minutes by default. */
+  readonly waitMs?: number | undefined;
+  readonly onProgress?: ((progress: FinishProgress) => void) | undefined;
+  /**
+   * @internal Receives the warnings about absent members just before each membership change. Throw to cancel the
+   *   change.
+   */
+  readonly beforeViewChange?: ((warnings: readonly Finding[]) => Promise<void>) | undefined;
+}
+
+/** Options of the calls that add approvals. */
+export interface PostOptions extends FinishOptions {
+  /** Whether to finish the proposal if it has enough approvals afterwards. True by default. */
+  readonly finish?: boolean | undefined;
+}
+
+/** Options of `Governance.approve`. */
+export interface ApproveOptions extends PostOptions {
+  /** Accepts the `risks` of the review, such as steps that `kv` does not write. */
+  readonly force?: boolean | undefined;
+  /** Called after the review, and before anything is signed. To cancel, throw, or return false for ABORTED. */
+  readonly confirm?: ((review: Review) => unknown) | undefined;
+}
+
+/** Options of `Governance.propose`. */
+export interface ProposeOptions extends ApproveOptions {
+  /** A note for the approvers, of at most 1,024 bytes. */
+  readonly note?: string | undefined;
+  /** Milliseconds until the proposal expires: 7 days by default, and at most 30 days. */
+  readonly validMs?: number | undefined;
+  /**
+   * Accepts that clients whose SDK does not support level 6 cannot follow a join. Needed only for clusters created by
+   * `kv init`.
+   */
+  readonly dropOldClients?: boolean | undefined;
+}
+
+/** Options of `Governance.import`. */
+export interface ImportOptions extends PostOptions {
+  /** The name of the file, for error messages. */
+  readonly name?: string | undefined;
+}

@@ -1,0 +1,182 @@
+/** Reads what the cluster knows about proposals, and assembles it for display (protocol section 11). */
+
+import { timeText } from "../../client/base/text.ts";
+import type { Session, WaitOptions } from "../../client/session/session.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import type { Ballot } from "../../protocol/governance/ballot.ts";
+import { type Proposal, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
+import type { Statement } from "../../protocol/ordering/administration.ts";
+import { type AbsenceSources, warningsBefore } from "../reads/absence.ts";
+import { asUnknown, readPresent } from "../reads/read-present.ts";
+import type { GovernanceReads, Outcome } from "../reads/reads.ts";
+import { administers } from "../review/parties.ts";
+import type { Present } from "../review/present.ts";
+import { type Finding, type ReviewContext, reviewOf } from "../review/review.ts";
+import type { BallotBox } from "./ballot-box.ts";
+import { executableSteps, isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
+import type { ProposalInfo, StepInfo, Voter } from "./proposal-info.ts";
+import type { Tallies, Tally } from "./tally.ts";
+
+const READ_TIMEOUT_MS = 10_000;
+
+export type SurveyedContext = ReviewContext & Pick<Survey, "level" | "highest">;
+
+export interface Sources extends AbsenceSources {
+  readonly session: Pick<Session, "chain" | "clusterMs">;
+  readonly box: Pick<BallotBox, "read">;
+  readonly reads: GovernanceReads;
+  readonly tallies: Tallies;
+  /** True if the parties founded the cluster together. */
+  readonly chartered: boolean;
+}
+
+/** The state of each step of these proposals. Also advances the session to the current view. */
+export async function progressOf(
+  { reads, session }: Sources,
+  proposals: readonly Proposal[],
+  wait: WaitOptions,
+): Promise<{ level: number; highest: number; steps: StepInfo[][] }> {
+  const statements = proposals.flatMap(statementsOf);
+  const { level, highest, statements: all } = await reads.standing(statements, wait);
+  const needed = statements.some((statement, index) => needsRights(statement, all[index] as Outcome));
+  const names = needed ? await reads.names(wait) : null;
+  const rights = names && rightsInForce(await reads.access(wait, names), names);
+  let from = 0;
+  const steps = proposals.map((proposal) => {
+    const outcomes = all.slice(from, from + proposal.steps.length);
+    from += outcomes.length;
+    return stepInfosOf(proposal, { chain: session.chain, level, outcomes, rights });
+  });
+  return { level, highest, steps };
+}
+
+/** A snapshot of all proposals. Ballots are counted by the session's newest view. */
+export class Survey {
+  readonly #sources: Sources;
+  readonly #ballots: readonly Ballot[];
+  readonly #steps: ReadonlyMap<string, readonly StepInfo[]>;
+  readonly names: ReadonlyMap<string, string>;
+  readonly level: number;
+  /** The highest number of an executed statement. */
+  readonly highest: number;
+  /** Oldest first. */
+  readonly tallies: readonly Tally[];
+  /** The state that the last inspected steps would replace. Null if reading it failed. */
+  present: Present | null | undefined;
+  /** Warnings about absent members, for the last inspected steps. */
+  absence: readonly Finding[] = [];
+
+  private constructor(
+    sources: Sources,
+    found: Pick<Survey, "names" | "level" | "highest" | "tallies"> & {
+      ballots: readonly Ballot[];
+      steps: StepInfo[][];
+    },
+  ) {
+    this.#sources = sources;
+    this.#ballots = found.ballots;
+    this.#steps = new Map(found.tallies.map(({ id }, index) => [id, found.steps[index] ?? []]));
+    this.names = found.names;
+    this.level = found.level;
+    this.highest = found.highest;
+    this.tallies = found.tallies;
+  }
+
+  static async take(sources: Sources, wait: WaitOptions): Promise<Survey> {
+    // Read the names first, because that also brings the view up to date.
+    const names = await sources.reads.names(wait);
+    const ballots = await sources.box.read(wait);
+    const tallies = sources.tallies.all(sources.session.chain.newest, ballots);
+    const proposals = tallies.map(({ proposal }) => proposal);
+    return new Survey(sources, { names, ballots, tallies, ...(await progressOf(sources, proposals, wait)) });
+  }
+
+  /** Finds a proposal and verifies all its signatures. @throws QuorateError INVALID_ARGUMENT */
+  find(digits: string): Tally {
+    return this.#sources.tallies.find(this.#sources.session.chain.newest, this.#ballots, digits);
+  }
+
+  /**
+   * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it
+   * is slow, since with replicas of earlier releases a party can delay it. Steps without a number are new.
+   */
+  async look(
+    steps: readonly (Step & { readonly number?: number })[],
+    wait: WaitOptions,
+    { required = false } = {},
+  ): Promise<void> {
+    const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, READ_TIMEOUT_MS);
+    const { clusterMs } = this.#sources.session;
+    const ageMs = Math.max(0, ...steps.map(({ number = Infinity }) => clusterMs - number / 1_000));
+    this.present = await readPresent(
+      this.#sources,
+      { steps, level: this.level, names: this.names, ageMs },
+      { ...wait, timeoutMs },
+    ).catch((error: unknown) => {
+      if (required) throw error;
+      return asUnknown(error);
+    });
+    this.absence = await warningsBefore(this.#sources, steps);
+  }
+
+  stepsOf({ id }: Tally): readonly StepInfo[] {
+    return this.#steps.get(id) ?? [];
+  }
+
+  remainingSteps(tally: Tally): Statement[] {
+    return statementsOf(tally.proposal).filter((_, at) => this.stepsOf(tally)[at]?.state !== "done");
+  }
+
+  /** `rivals: false` skips the slow comparison with all other proposals. */
+  reviewContext({ rivals } = { rivals: true }): SurveyedContext {
+    const { crypto, session, chartered } = this.#sources;
+    const pending = (rivals ? this.tallies : [])
+      .filter((tally) => executableSteps(tally.proposal, this.stepsOf(tally), session.clusterMs).length > 0)
+      .map((tally) => ({
+        id: hex(tally.id),
+        proposal: tally.proposal,
+        approvers: tally.approvals.map(({ administrator }) => administrator),
+        isVoid: !isOpen(this.stateOf(tally)),
+        done: this.stepsOf(tally).map(({ state }) => state === "done"),
+      }));
+    const { names, level, highest, present, absence } = this;
+    const { chain, clusterMs: nowMs } = session;
+    return { crypto, chain, names, nowMs, level, highest, chartered, pending, present, absence };
+  }
+
+  stateOf(tally: Tally, steps = this.stepsOf(tally)): Pick<ProposalInfo, "state" | "reason"> {
+    const { chain, clusterMs: nowMs } = this.#sources.session;
+    const approved = this.#voters(tally.approvals).length >= chain.newest.administratorThreshold;
+    return stateOf(tally.proposal, { steps, approved, nowMs });
+  }
+
+  infoOf(tally: Tally, { steps = this.stepsOf(tally), rivals = true } = {}): ProposalInfo {
+    const state = this.stateOf(tally, steps);
+    const context = this.reviewContext({ rivals: rivals && isOpen(state) });
+    const review = reviewOf(tally.proposal, { ...context, isOverview: this.present === undefined });
+    const left = executableSteps(tally.proposal, steps, context.nowMs);
+    const text = `until ${timeText(review.notAfterMs)}, these steps can still be executed by anyone who collects enough signatures, including those already given: ${left.join(", ")}`;
+    const warnings = left.length > 0 ? [{ code: "STILL_EXECUTABLE", text }] : [];
+    return {
+      id: hex(tally.id),
+      ...state,
+      approvals: this.#voters(tally.approvals),
+      rejections: this.#voters(tally.rejections),
+      needed: this.#sources.session.chain.newest.administratorThreshold,
+      steps,
+      // Other findings matter only while the proposal is open.
+      review: isOpen(state)
+        ? review
+        : { ...review, refusals: [], risks: [], warnings, effects: [], mainEffects: [], keysToConfirm: [] },
+    };
+  }
+
+  #voters(ballots: readonly Ballot[]): Voter[] {
+    return ballots
+      .filter(({ administrator }) => administers(this.#sources.session.chain.newest, administrator))
+      .map(({ administrator, castMs }) => {
+        const key = hex(administrator);
+        return { key, name: this.names.get(key) ?? null, castMs };
+      });
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * Counts genuine ballots for each proposal (protocol section 11).
+ *
+ * Guarantees:
+ * 1. Only the administrators of the given view count, each once. An approval outweighs its administrator's rejection.
+ * 2. A ballot whose content is not the proposal that its id names is ignored.
+ */
+
+import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { type Approval, approvalIn, type Ballot, signsEveryStep } from "../../protocol/governance/ballot.ts";
+import type { Proposal } from "../../protocol/governance/proposal.ts";
+import type { SignedStatement, Statement } from "../../protocol/ordering/administration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { administers } from "../review/parties.ts";
+
+const ID = /^[0-9a-f]{4,64}$/;
+
+/** The ballots on one proposal, oldest first. */
+export interface Tally {
+  readonly id: Digest;
+  readonly proposal: Proposal;
+  readonly approvals: readonly Ballot[];
+  readonly rejections: readonly Ballot[];
+}
+
+/** Reads and verifies the content of each ballot at most once. */
+export class Tallies {
+  readonly #crypto: Crypto;
+  readonly #cluster: Digest;
+  readonly #contents = new WeakMap<Ballot, Approval | Rejection>();
+  readonly #signsEveryStep = new WeakMap<Ballot, boolean>();
+
+  constructor(crypto: Crypto, cluster: Digest) {
+    this.#crypto = crypto;
+    this.#cluster = cluster;
+  }
+
+  /**
+   * Returns all proposals, oldest first. To keep floods cheap, step signatures are verified only once a proposal has
+   * enough ballots. Until then, an administrator can fake only its own approval.
+   */
+  all(view: View, ballots: readonly Ballot[]): Tally[] {
+    const byId = new Map<Digest, Ballot[]>();
+    for (const ballot of ballots) byId.set(ballot.id, [...(byId.get(ballot.id) ?? []), ballot]);
+    return [...byId.values()]
+      .flatMap((own) => {
+        const claimed = this.#tally(view, own, () => true);
+        const enough = claimed !== null && claimed.approvals.length >= view.administratorThreshold;
+        return (enough ? this.verified(view, own) : claimed) ?? [];
+      })
+      .sort((a, b) => a.proposal.number - b.proposal.number || (a.id < b.id ? -1 : 1));
+  }
+
+  /** Tallies one proposal's ballots, counting only approvals that sign every step. Null if there are none. */
+  verified(view: View, ballots: readonly Ballot[]): Tally | null {
+    return this.#tally(view, ballots, (ballot) => this.isSound(ballot));
+  }
+
+  /** The one proposal whose id begins with these digits. @throws QuorateError INVALID_ARGUMENT */
+  find(view: View, ballots: readonly Ballot[], digits: string): Tally {
+    const prefix = idPrefix(digits);
+    const matching = ballots.filter(({ id }) => hex(id).startsWith(prefix));
+    const ids = [...new Set(matching.map(({ id }) => id))];
+    const found = ids.flatMap(
+      (id) =>
+        this.verified(
+          view,
+          matching.filter((ballot) => ballot.id === id),
+        ) ?? [],
+    );
+    const [tally] = found;
+    if (tally && found.length === 1) return tally;
+    if (tally) {
+      const message = `the ids of ${found.length} proposals begin with ${prefix}; specify more digits (kv proposal list)`;
+      throw new QuorateError("INVALID_ARGUMENT", message, { reason: "AMBIGUOUS", ids: found.map(({ id }) => hex(id)) });
+    }
+    if (matching.some((ballot) => this.isOfLaterRelease(ballot))) {
+      const message = `proposal ${prefix} has a step that this release does not support; install the proposer's release`;
+      throw new QuorateError("INVALID_ARGUMENT", message, { reason: "UNKNOWN_STEP" });
+    }
+    const message = `there is no proposal ${prefix}; it may have expired, or its approvers are no longer administrators (kv proposal list)`;
+    throw new QuorateError("INVALID_ARGUMENT", message, { reason: "NOT_FOUND" });
+  }
+
+  /** Whether the ballot approves the proposal that its id names, with a valid signature on every step. */
+  isSound(ballot: Ballot): boolean {
+    const approval = this.#contentOf(ballot);
+    if (isRejection(approval)) return false;
+    const by = { cluster: this.#cluster, administrator: ballot.administrator };
+    const sound = this.#signsEveryStep.get(ballot) ?? signsEveryStep(this.#crypto, by, approval);
+    this.#signsEveryStep.set(ballot, sound);
+    return sound;
+  }
+
+  isOfLaterRelease(ballot: Ballot): boolean {
+    const approval = this.#contentOf(ballot);
+    return isRejection(approval) && approval.code === "PROPOSAL_UNKNOWN";
+  }
+
+  /**
+   * Attaches the signatures that `view` needs, or returns null if there are too few. Former administrators' signatures
+   * would invalidate the statement.
+   */
+  signed(view: View, { approvals }: Tally, step: { index: number; statement: Statement }): SignedStatement | null {
+    const signatures = approvals
+      .filter((ballot) => administers(view, ballot.administrator) && this.isSound(ballot))
+      .map((ballot) => {
+        const { signatures } = this.#contentOf(ballot) as Approval;
+        return { key: ballot.administrator, signature: signatures[step.index] as Uint8Array };
+      })
+      .sort((a, b) => (latin1(a.key) < latin1(b.key) ? -1 : 1))
+      .slice(0, view.administratorThreshold);
+    return signatures.length < view.administratorThreshold ? null : { ...step.statement, signatures };
+  }
+
+  #tally(view: View, ballots: readonly Ballot[], counts: (approval: Ballot) => boolean): Tally | null {
+    const present = ballots
+      .filter((ballot) => administers(view, ballot.administrator))
+      .sort((a, b) => a.castMs - b.castMs);
+    const voted = new Set<string>();
+    const firstOf = (vote: Ballot["vote"], valid: (ballot: Ballot) => boolean): Ballot[] =>
+      present.filter((ballot) => {
+        const voter = latin1(ballot.administrator);
+        return ballot.vote === vote && !voted.has(voter) && valid(ballot) && voted.add(voter);
+      });
+    const approvals = firstOf("approve", (ballot) => !isRejection(this.#contentOf(ballot)) && counts(ballot));
+    const [first] = approvals;
+    if (!first) return null;
+    const { proposal } = this.#contentOf(first) as Approval;
+    return { id: first.id, proposal, approvals, rejections: firstOf("reject", () => true) };
+  }
+
+  #contentOf(ballot: Ballot): Approval | Rejection {
+    const approval = this.#contents.get(ballot) ?? approvalIn(this.#crypto, this.#cluster, ballot);
+    this.#contents.set(ballot, approval);
+    return approval;
+  }
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+export function idPrefix(digits: string): string {
+  const prefix = String(digits).toLowerCase();
+  if (ID.test(prefix)) return prefix;
+  throw new QuorateError("INVALID_ARGUMENT", "specify 4 to 64 hexadecimal digits of a proposal id (kv proposal list)");
+}

@@ -1,0 +1,108 @@
+/** `connectAdministration()` and `connectGovernance()`. They read the cluster file and the administrators' keys. */
+import { checkOptions, type Known } from "../client/base/options.ts";
+import type { Transport } from "../client/base/ports.ts";
+import { type ConnectServiceOptions, endsOf, FILE_OPTIONS, viewsFor } from "../client/connect.ts";
+import { readClusterFile, readIdentityFile } from "../client/files/identity-file.ts";
+import { wssTransport, wsTransport } from "../client/transports/transport-ws.ts";
+import type { Identity } from "../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../protocol/crypto/node.ts";
+import { Administration } from "./administration.ts";
+import type { Governance } from "./governance.ts";
+import { type AdministratorKey, type AdministratorSigner, isIdentity, usableKey } from "./signers/signer.ts";
+
+/** Options of `connectAdministration()`. */
+export interface AdministrationConnectOptions
+  extends Pick<ConnectServiceOptions, "cluster" | "views" | "viewFile" | "secure"> {
+  /** The administrators' key files, or the keys themselves: at least the cluster's `administratorThreshold`. */
+  readonly administrators: readonly (string | Identity)[];
+  /** Milliseconds that each call waits for a quorum; 5,000 by default. */
+  readonly timeoutMs?: number | undefined;
+  /** Replaces the WebSocket transport. */
+  readonly transport?: Transport | undefined;
+}
+
+/** Options of `connectAdministration()` that also allow signers. */
+export interface SignerConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
+  readonly administrators: readonly (string | Identity | AdministratorSigner)[];
+  /**
+   * The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file.
+   */
+  readonly identity?: string | Identity | undefined;
+}
+
+const ADMINISTRATION_OPTIONS: Known<SignerConnectOptions> = {
+  ...FILE_OPTIONS,
+  views: true,
+  timeoutMs: true,
+  transport: true,
+  administrators: true,
+};
+
+/**
+ * Connects as an administrator, who may grant and revoke clients' rights.
+ * @throws QuorateError NOT_ADMINISTRATOR, and the errors of `connect`
+ * @example
+ * ```ts
+ * const administration = await connectAdministration({ cluster: ".kv/cluster.json", administrators: [".kv/admin.key"] });
+ * await administration.grant({ keys, read: ["shared/"], write: ["alice/"] });
+ * await administration.close();
+ * ```
+ */
+export const connectAdministration: {
+  // The type of a method, so that a stub may also take `AdministrationConnectOptions`.
+  call(options: SignerConnectOptions): Promise<Administration>;
+}["call"] = async (options) => {
+  checkOptions("connectAdministration", options, ADMINISTRATION_OPTIONS);
+  const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
+  const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
+  const identities: AdministratorKey[] = [];
+  for (const keys of administrators)
+    identities.push(typeof keys === "string" ? await readIdentityFile(keys) : usableKey(keys));
+  const views = viewsFor(options);
+  return Administration.open({
+    cluster: file,
+    administrators: identities,
+    identity: identities.length === 0 || identities.some(isIdentity) ? undefined : (await endsOf(options)).identity,
+    crypto: nodeCrypto,
+    transport,
+    timeoutMs,
+    views,
+  });
+};
+
+/** Options of `connectGovernance()`. */
+export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
+  /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
+  readonly identity: string | Identity;
+  /**
+   * Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has
+   * steps.
+   */
+  readonly signer?: AdministratorSigner | undefined;
+}
+
+const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
+  ...FILE_OPTIONS,
+  views: true,
+  timeoutMs: true,
+  transport: true,
+  signer: true,
+};
+
+/**
+ * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several
+ * administrators.
+ * @throws QuorateError: the errors of `connect`
+ * @example
+ * ```ts
+ * const governance = await connectGovernance({ cluster: ".kv/cluster.json", identity: ".kv/admin.key" });
+ * for (const { id, state, review } of await governance.list()) console.log(id, state, review.title);
+ * await governance.close();
+ * ```
+ */
+export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
+  checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
+  const { Governance } = await import("./governance.ts");
+  const { timeoutMs, signer } = options;
+  return await Governance.open({ timeoutMs, voters: signer && [usableKey(signer)], ...(await endsOf(options)) });
+}

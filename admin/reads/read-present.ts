@@ -1,0 +1,171 @@
+/** Reads what a proposal would replace. None of it is signed, and it may change before the proposal is executed. */
+
+import type { CallOptions } from "../../client/base/kv-types.ts";
+import { credibleMaximum } from "../../client/requests/quorum.ts";
+import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX, type Step } from "../../protocol/governance/proposal.ts";
+import { removalIn } from "../../protocol/governance/record.ts";
+import { HOLDERS_MAX } from "../../protocol/governance/usage-read.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import { namedClientsIn } from "../review/access.ts";
+import type { AccessState } from "../review/access-state.ts";
+import { transitionOf } from "../review/after-steps.ts";
+import type { ClusterUsage } from "../review/consequences.ts";
+import type { PresentHistory } from "../review/effects/history.ts";
+import { rangesOfOwners } from "../review/effects/owners.ts";
+import { predictUsage } from "../review/effects/usage.ts";
+import type { Finding } from "../review/finding.ts";
+import {
+  concernsAccess,
+  concernsHistory,
+  concernsUsage,
+  idOf,
+  operationsIn,
+  type Present,
+  rangesIn,
+} from "../review/present.ts";
+import { STATUS, statusIn } from "./absence.ts";
+import { OLDER_RELEASE } from "./equal-answers.ts";
+import { estimateUsage, type OlderSources, readStatuses } from "./older-usage.ts";
+import type { GovernanceReads } from "./reads.ts";
+import { median } from "./settling.ts";
+
+/** No proposal that can still be approved is dated before an older removal. */
+const REMOVAL_AGE_MS_MAX = PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX;
+
+export type PresentSources = UsageSources & {
+  readonly crypto: Crypto;
+  readonly reads: Pick<GovernanceReads, "access" | "log">;
+};
+
+/** Turns a failed read into null, unless the caller aborted it. */
+export function asUnknown(error: unknown): null {
+  if (error instanceof QuorateError && error.code !== "ABORTED") return null;
+  throw error;
+}
+
+interface Question extends Pick<AccessState, "level" | "names"> {
+  readonly steps: readonly Step[];
+  /** How long ago the steps were made; 0 by default. */
+  readonly ageMs?: number;
+}
+
+/** Undefined if no step concerns keys, clients or the history. */
+export async function readPresent(
+  sources: PresentSources,
+  { steps, level, names, ageMs = 0 }: Question,
+  wait: CallOptions,
+): Promise<Present | undefined> {
+  if (!steps.some(concernsAccess) && !steps.some(concernsHistory)) return undefined;
+  const { crypto, reads } = sources;
+  const access = await reads.access(wait, names);
+  const { state } = access;
+  const moving = state ? rangesOfOwners(transitionOf(crypto, state, steps)) : [];
+  const written = rangesIn(steps.flatMap(operationsIn));
+  // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
+  const ranges = [...new Map([...written, ...moving].map((range) => [idOf(range), range])).values()];
+  const named = namedClientsIn(crypto, steps);
+  const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
+  const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
+  const mayRevoke = steps.some(({ type }) => type === "name") && access.clients.some(({ id }) => named.includes(id));
+  const granted = access.open
+    ? []
+    : namedClientsIn(
+        crypto,
+        steps.filter(({ type }) => type === "grant"),
+      );
+  const addsClient = granted.some((key) => !access.clients.some(({ id, state }) => id === key && state !== "revoked"));
+  const mayBeBarred = granted.length > 0 && level >= SINCE.partyAccess;
+  const logAgeMs = mayRevoke ? REMOVAL_AGE_MS_MAX : Math.min(ageMs + PROPOSAL_AHEAD_MS_MAX, REMOVAL_AGE_MS_MAX);
+  const [page, usage, history, log, maxClients] = await Promise.all([
+    isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
+    concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
+    steps.some(concernsHistory) ? readHistory(sources) : undefined,
+    mayRevoke || mayBeBarred ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, logAgeMs) : undefined,
+    addsClient ? readClientLimit(sources) : undefined,
+  ]);
+  const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
+  return {
+    ...access,
+    usage,
+    history,
+    maxClients,
+    removals: log?.entries.flatMap((entry) => removalIn(entry) ?? []),
+    rulePrefixes: page?.rules.map(latin1) ?? [],
+    of: (range) => found.get(idOf(range)),
+    keysOf: (client) => page?.keysOfClients[named.indexOf(client)] ?? 0,
+  };
+}
+
+export interface UsageSources extends OlderSources {
+  readonly reads: Pick<GovernanceReads, "usage" | "present">;
+}
+
+/**
+ * `clients` are the ids, in hex, of the clients that the steps rename. Null if the replicas are too old for the read
+ * and their status has no usage, as below level 7. @throws QuorateError the errors of `equalAnswer`
+ */
+export async function readUsage(
+  sources: UsageSources,
+  clients: readonly string[],
+  wait: CallOptions,
+): Promise<ClusterUsage | null> {
+  const asked = [...new Set(clients)];
+  const exact = await sources.reads
+    .usage({ clients: asked.slice(0, HOLDERS_MAX).map(fromHex) }, wait)
+    .catch((error: unknown) => {
+      if (error instanceof QuorateError && error.detail.reason === OLDER_RELEASE) return null;
+      throw error;
+    });
+  const page = exact ?? (await estimateUsage(sources, wait));
+  const isExact = exact !== null && asked.length <= HOLDERS_MAX;
+  return page && { ...page, quotas: new Map(page.quotas.map(({ party, bytes }) => [party, bytes])), isExact };
+}
+
+/** Null if fewer than a quorum report it. */
+export async function readHistory(sources: OlderSources): Promise<PresentHistory | null> {
+  const view = sources.known().chain.newest;
+  const all = (await readStatuses(sources)).flatMap(({ revision, history }) =>
+    history ? [{ revision, ...history }] : [],
+  );
+  if (all.length < view.quorum) return null;
+  const revisions = all.map(({ revision }) => Number(revision));
+  const limit = (name: keyof Retention): number => median(all.map(({ most }) => most[name]));
+  return {
+    revision: credibleMaximum(view, revisions),
+    oldest: median(all.map(({ oldest }) => Number(oldest))),
+    most: { seconds: limit("seconds"), changes: limit("changes"), bytes: limit("bytes") },
+  };
+}
+
+/** The median of the first quorum that reports it, so that a dead member delays no grant; null without a quorum. */
+function readClientLimit({ known, members }: OlderSources): Promise<number | null> {
+  const view = reachedView(known());
+  const limits: number[] = [];
+  return new Promise((resolve, reject) => {
+    const ask = async (member: Member): Promise<void> => {
+      const most = statusIn(await members.ask(member, STATUS))?.clients?.most;
+      if (most !== undefined && limits.push(most) >= view.quorum) resolve(median(limits));
+    };
+    Promise.all(view.members.map(ask)).then(() => resolve(null), reject);
+  });
+}
+
+/** For steps that get no review. @throws QuorateError the errors of `equalAnswer` */
+export async function readUsageWarnings(
+  sources: PresentSources,
+  steps: readonly Step[],
+  wait: CallOptions,
+): Promise<Finding[]> {
+  if (!concernsUsage(steps, SINCE.rules)) return [];
+  const { crypto, reads } = sources;
+  const { state } = await reads.access(wait);
+  if (!state || state.level < SINCE.rules) return [];
+  const usage = await readUsage(sources, namedClientsIn(crypto, steps), wait);
+  return usage ? predictUsage(transitionOf(crypto, state, steps), steps, usage).warnings : [];
+}

@@ -1,0 +1,168 @@
+/**
+ * How steps change clients' access, and how a removed party could retain access (protocol section 11, "Removing a
+ * party").
+ */
+
+import type { ClientList } from "../../client/base/client-rights.ts";
+import { fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
+import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { bars, type Removal, subjectOf } from "../../protocol/governance/record.ts";
+import { decodeGrant } from "../../protocol/ordering/grants.ts";
+import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
+import { type PendingProposal, proposalText } from "./rivals.ts";
+
+/** Keys and client ids are in hexadecimal digits. */
+export type AccessChange =
+  | { readonly type: "grant"; readonly key: string; readonly name: string | null }
+  | { readonly type: "name"; readonly key: string; readonly name: string }
+  | { readonly type: "revokeParty"; readonly party: string };
+
+/** Null for other steps, and for malformed ones. */
+export function accessChangeOf(crypto: Crypto, { type, body }: Step): AccessChange | null {
+  const revocation = partyRevocationIn({ type, body });
+  if (revocation) return { type: "revokeParty", party: revocation.party };
+  if (type !== "grant" && type !== "name") return null;
+  const change = decoded((): AccessChange => {
+    if (type === "name") {
+      const { key, name } = decodeNaming(body);
+      return { type, key: hex(key), name };
+    }
+    const { grant, name } = splitGrant(body);
+    return { type, key: hex(clientIdOf(crypto, publicKeysFrom(decodeGrant(grant).keys))), name };
+  });
+  return isRejection(change) ? null : change;
+}
+
+/** The keys and clients that the steps name or grant rights to. */
+export function namedClientsIn(crypto: Crypto, steps: readonly Step[]): string[] {
+  return steps.flatMap((step) => accessChangeOf(crypto, step) ?? []).flatMap((each) => ("key" in each ? each.key : []));
+}
+
+/** The last name that the steps give to each key; empty if they delete it. */
+export function namesGivenBy(crypto: Crypto, steps: readonly Step[]): Map<string, string> {
+  const changes = steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
+  return new Map(changes.flatMap((each) => ("name" in each && each.name !== null ? [[each.key, each.name]] : [])));
+}
+
+export interface Reviewed {
+  readonly number: number;
+  readonly steps: readonly Step[];
+  readonly before: NamedView;
+  readonly after: NamedView;
+  readonly level: number | null;
+  readonly others: readonly PendingProposal[];
+  readonly present: (ClientList & { readonly removals?: readonly Removal[] | undefined }) | null | undefined;
+}
+
+/**
+ * A NAME revokes its client if the name's party is removed after the step's date: in the past, or by the same proposal.
+ */
+export function revokingNames(crypto: Crypto, { number, steps, before, present }: Reviewed): string[] {
+  const own = steps.flatMap((step) => partyRevocationIn(step) ?? []).map((each) => ({ ...each, horizon: Infinity }));
+  return steps.flatMap((step, at) => {
+    const change = accessChangeOf(crypto, step);
+    if (change?.type !== "name") return [];
+    const { key, name } = change;
+    if (!present?.clients.some(({ id, state }) => id === key && state !== "revoked")) return [];
+    // The party's REVOKE already shows the loss of its present clients.
+    const lists = [partyOfKey(before.names, key) === partyOf(name) ? [] : own, present.removals];
+    const removals = lists.map((list) => list?.find(({ party }) => party === partyOf(name)));
+    const text = `${shownName(before.names.get(key), key)} loses: all rights, with any clients that it added, because step ${at + 1} is dated before a removal or replacement of ${partyOf(name)}`;
+    return removals.some((removal) => bars(removal, latin1(fromHex(key)), number + at)) ? [text] : [];
+  });
+}
+
+export function accessWarnings(crypto: Crypto, { steps, before, after, level, others, present }: Reviewed): string[] {
+  const changesIn = (list: readonly Step[]): AccessChange[] =>
+    list.flatMap((step) => accessChangeOf(crypto, step) ?? []);
+  const changes = changesIn(steps);
+  const isolates = (level ?? SINCE.partyAccess) >= SINCE.partyAccess;
+  const [revoked, granted] = [revokedParties(changes), grantedParties(changes, before)];
+  const staying = partiesIn(after);
+  const unrevoked = partiesIn(before).filter((party) => !staying.includes(party) && !revoked.includes(party));
+  const advice = isolates ? "" : "; at level 7 or higher, removing a party revokes its clients (kv view upgrade)";
+  return [
+    ...(present?.open ? [] : unrevoked).map(
+      (party) =>
+        `${party} is leaving, but only the clients that this proposal lists are revoked, so check kv client list afterwards${advice}`,
+    ),
+    ...(isolates ? [...returningNames(before, after), ...unnamedSuccessors(before, after)] : []),
+    ...(isolates ? separableNames(changes, before, after) : []),
+    ...others.flatMap((other) => {
+      const theirs = changesIn(other.proposal.steps);
+      const which = proposalText(other);
+      return [
+        ...grantedParties(theirs, before)
+          .filter((party) => revoked.includes(party) || unrevoked.includes(party))
+          .map((party) => `${which} grants rights to a client of ${party}; do not approve that proposal`),
+        ...revokedParties(theirs)
+          .filter((party) => granted.includes(party))
+          .map((party) => `this grants rights to a client of ${party}, and ${which} removes that party`),
+      ];
+    }),
+  ];
+}
+
+function returningNames(before: NamedView, after: NamedView): string[] {
+  const joining = partiesIn(after).filter((party) => !partiesIn(before).includes(party));
+  const former = new Set([...before.names.values()].map(partyOf));
+  return joining
+    .filter((party) => former.has(party))
+    .map((party) => `the name ${party} was used before, so this party inherits the keys of its former clients`);
+}
+
+/**
+ * Warns if a party would lose its last named administrator key, and so cease to exist, when the submitter skips a NAME
+ * step.
+ */
+function unnamedSuccessors(before: NamedView, after: NamedView): string[] {
+  const certain = administeringParties(after.view, before.names);
+  return administeringParties(before.view, before.names)
+    .filter((party) => administeringParties(after.view, after.names).includes(party) && !certain.includes(party))
+    .map(
+      (party) =>
+        `if the step that names the new administrator key of ${party} is skipped, ${party} loses its data and added clients until that key is named`,
+    );
+}
+
+function partiesIn(named: NamedView): string[] {
+  return sharesOf(named).flatMap(({ party }) => party ?? []);
+}
+
+function revokedParties(changes: readonly AccessChange[]): string[] {
+  return changes.flatMap((change) => (change.type === "revokeParty" ? [change.party] : []));
+}
+
+/** The parties that receive grants, according to the clients' current and new names. */
+function grantedParties(changes: readonly AccessChange[], { names }: NamedView): string[] {
+  const clients = changes.flatMap((change) => (change.type === "grant" ? [change.key] : []));
+  const all = changes.flatMap((change) =>
+    "name" in change && clients.includes(change.key) ? [change.name, names.get(change.key)] : [],
+  );
+  return [...new Set(all.flatMap((name) => (name ? [partyOf(name)] : [])))];
+}
+
+/** Warns of grants whose client gets its party only from a separate NAME step, which the submitter could skip. */
+function separableNames(changes: readonly AccessChange[], before: NamedView, after: NamedView): string[] {
+  return changes.flatMap((change) => {
+    if (change.type !== "grant") return [];
+    const party = partyOfKey(after.names, change.key);
+    const certain = change.name === null ? partyOfKey(before.names, change.key) : partyOf(change.name);
+    if (party === null || party === certain) return [];
+    const client = shownName(null, change.key);
+    return [
+      `client ${client} would keep its rights after ${party} is removed if the step that names it is skipped; recreate the proposal with this release, on a cluster at level 7`,
+    ];
+  });
+}
+
+/** What each step is about, in hex: a key or client id, if it has one. */
+export function subjectKeysOf(crypto: Crypto, steps: readonly Step[]): string[] {
+  return steps.map((step) => hex(subjectOf(crypto, step).slice(1)));
+}

@@ -1,0 +1,182 @@
+/** The effects of joint writes that follow from each operation alone. The present state only adds detail. */
+
+import { formatBytes } from "../../../client/base/text.ts";
+import { hex, latin1, prefixEnd } from "../../../protocol/base/bytes.ts";
+import type { JointOperation } from "../../../protocol/governance/joint-write.ts";
+import { isPartyName, JOINT_WRITER_ID } from "../../../protocol/governance/names.ts";
+import {
+  EVERY_PARTY,
+  OFFER_PREFIX,
+  QUOTA_PREFIX,
+  RESERVED_PREFIX,
+  RULE_PREFIX,
+  SUCCESSOR_PREFIX,
+} from "../../../protocol/governance/rules.ts";
+import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
+import { rangeText } from "../../../protocol/store/refusal-text.ts";
+import { rangeOf, type Transition } from "../after-steps.ts";
+import type { Finding } from "../finding.ts";
+import { reachesPolicy } from "../present.ts";
+import { type Contents, ownedPrefixes, ownersIn } from "./owners.ts";
+import { append, quotedKey } from "./phrases.ts";
+import type { Effect, Fact } from "./ranking.ts";
+
+export interface Known extends Transition {
+  readonly contents: Contents;
+}
+
+const partyText = (name: string): string => (isPartyName(name) ? name : quotedKey(name));
+
+export function writeEffects(operations: readonly JointOperation[], known: Known | null): Effect[] {
+  const effects: Effect[] = [];
+  const keysByVerb = new Map<string, KeyRange[]>();
+  for (const operation of operations) {
+    const range = rangeOf(operation);
+    const value = operation.type === "put" ? latin1(operation.value) : null;
+    const meaning = operation.type === "deleteRange" ? null : meaningOf(range.from, value, known);
+    if (meaning) effects.push(...meaning);
+    else append(keysByVerb, value === null ? "deletes" : "writes", range);
+  }
+  const isReserved = keysByVerb.get("writes")?.some(({ from }) => from.startsWith(RESERVED_PREFIX));
+  return [
+    ...effects,
+    ...(mayEndPolicy(operations, known) ? [POLICY_ENDS] : []),
+    ...(known ? [...disowned(operations, known), ...freed(operations, known), ...captured(operations, known)] : []),
+    ...(isReserved ? [RESERVED_KEY] : []),
+    ...[...keysByVerb].map(([verb, ranges]) => ({
+      code: "DATA",
+      text: `it ${verb} ${[...new Set(ranges.map((range) => rangeText(range, quotedKey)))].join(", ")}`,
+      ...factsOf(`it ${verb}`, ranges),
+    })),
+  ];
+}
+
+const RESERVED_KEY: Finding = {
+  code: "RULE",
+  text: `it writes under "${RESERVED_PREFIX}", where a later release may give a key the meaning of a rule`,
+};
+
+/** A range counts as all keys that begin like both of its ends. */
+function factsOf(verb: string, ranges: readonly KeyRange[]): Pick<Effect, "count" | "facts"> {
+  const facts = ranges.map(({ from, to }): Fact => {
+    let length = from.length;
+    while (length > 0 && (to === null || to > (prefixEnd(from.slice(0, length)) ?? to))) length--;
+    return [verb, { prefix: from.slice(0, length) }];
+  });
+  return { count: ranges.length, facts };
+}
+
+/** Null for an ordinary key. */
+function meaningOf(key: string, value: string | null, known: Known | null): Effect[] | null {
+  if (key.startsWith(OFFER_PREFIX) && value !== null)
+    return [offerEffect(key.slice(OFFER_PREFIX.length), value, known)];
+  if (key.startsWith(QUOTA_PREFIX)) return quotaEffects(key.slice(QUOTA_PREFIX.length), value);
+  if (key.startsWith(SUCCESSOR_PREFIX)) {
+    const heir = value === null ? "nobody" : partyText(value);
+    const party = partyText(key.slice(SUCCESSOR_PREFIX.length));
+    return [{ code: "SUCCESSOR", text: `whenever ${party} is not a party, its keys and leases belong to ${heir}` }];
+  }
+  if (!key.startsWith(RULE_PREFIX)) return null;
+  const text = `the rule for ${quotedKey(key.slice(RULE_PREFIX.length))} will be ${value === null ? "deleted" : quotedKey(value)}`;
+  return known ? [] : [{ code: "RULE", text }];
+}
+
+/** Shown even if the key has no `owned` rule, because it can get one later. */
+function offerEffect(key: string, addressee: string, known: Known | null): Effect {
+  const [writer] = known?.contents.of(rangeOfKey(key))?.writers ?? [];
+  const owner = known && writer && ownersIn(known.before, key)(hex(writer.id));
+  const text = `${partyText(addressee)} may take ${quotedKey(key)} from ${owner ?? "any owner"}`;
+  return {
+    code: "OFFER",
+    text,
+    facts: [
+      ["to", isPartyName(addressee) ? addressee : "no party"],
+      ["of", { prefix: key }],
+    ],
+  };
+}
+
+const UNPROTECTED_HISTORY: Finding = {
+  code: "HISTORY",
+  text: "without a default quota, clients may delete the history, and those without a party may add data",
+};
+
+const POLICY_ENDS: Finding = {
+  code: "RULE",
+  text: 'if no rule, quota or successor is left, clients with all rights may revoke the leases of every party, and keys under ".quorate/" are ordinary',
+};
+
+function mayEndPolicy(operations: readonly JointOperation[], known: Known | null): boolean {
+  if (known?.after.rules.length) return false;
+  return operations.some((operation) => operation.type !== "put" && reachesPolicy(rangeOf(operation)));
+}
+
+/** Rounding alone would give different quotas the same text. */
+function formatExactly(bytes: number): string {
+  const rounded = formatBytes(bytes);
+  const isExact = [0, 1, 2, 3, 4].some((power) => Number.parseFloat(rounded) * 1024 ** power === bytes);
+  return isExact ? rounded : `${rounded} (${bytes} bytes)`;
+}
+
+function quotaEffects(party: string, value: string | null): Finding[] {
+  const isDefault = party === EVERY_PARTY;
+  const which = isDefault ? "the default quota" : `the quota of ${partyText(party)}`;
+  const size = value === null ? "deleted" : /^\d+$/.test(value) ? formatExactly(Number(value)) : quotedKey(value);
+  return [
+    { code: "QUOTA", text: `${which} will be ${size}` },
+    ...(isDefault && value === null ? [UNPROTECTED_HISTORY] : []),
+  ];
+}
+
+/** A key that a joint write puts or deletes has no owner afterwards. */
+function disowned(operations: readonly JointOperation[], { before, contents }: Known): Effect[] {
+  // A rule for a reserved prefix gives no owners.
+  const owned = ownedPrefixes(before).filter((prefix) => ownersIn(before, prefix)("") !== undefined);
+  const ownerOf = ownersIn(before, owned[0] ?? "");
+  const keysByOwner = new Map<string, string[]>();
+  for (const operation of operations) {
+    const range = rangeOf(operation);
+    if (!owned.some((prefix) => overlaps(range, rangeOfPrefix(prefix)))) continue;
+    const found = contents.of(range);
+    const isKnown = found !== undefined && found.changingKeys === undefined && !found.more;
+    const owners = isKnown ? found.writers.flatMap(({ id }) => ownerOf(hex(id)) ?? []) : ["any present owner"];
+    const what = `${operation.type === "deleteRange" ? "its keys in the deleted range from " : ""}${quotedKey(range.from)}`;
+    for (const owner of new Set(owners)) append(keysByOwner, owner, what);
+  }
+  return [...keysByOwner].map(([owner, keys]) => ({
+    code: "OWNER_LOST",
+    text: `${owner} will no longer own ${keys.join(", ")}`,
+    count: keys.length,
+    facts: [["from", owner]],
+  }));
+}
+
+/** Under `owned` and `append`, a deletion lets any client write a key that only its owner, or nobody, could write. */
+function freed(operations: readonly JointOperation[], { before: { rules } }: Known): Effect[] {
+  const guarded = rules.filter(({ kind }) => kind !== "joint").map(({ prefix }) => prefix);
+  const ranges = operations
+    .filter(({ type }) => type !== "put")
+    .map(rangeOf)
+    .filter((range) => guarded.some((prefix) => overlaps(range, rangeOfPrefix(prefix))));
+  const keys = ranges.map((range) => rangeText(range, quotedKey)).join(", ");
+  return ranges.length === 0
+    ? []
+    : [
+        {
+          code: "OWNER",
+          text: `after their deletion, any party may create ${keys}`,
+          ...factsOf("any party may create", ranges),
+        },
+      ];
+}
+
+/** Below level 10, the joint writer can have a party's name. */
+function captured(operations: readonly JointOperation[], { before }: Known): Finding[] {
+  if (!before.names.has(JOINT_WRITER_ID)) return [];
+  return operations.flatMap((operation) => {
+    const { from: key } = rangeOf(operation);
+    const owner = operation.type === "put" && ownersIn(before, key)(JOINT_WRITER_ID);
+    const text = `party ${owner} gains: ${quotedKey(key)}, because the joint writer has its name`;
+    return owner ? [{ code: "OWNER", text }] : [];
+  });
+}

@@ -1,0 +1,207 @@
+/**
+ * Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the
+ * current values.
+ */
+
+import { counted, formatBytes, quotedBytes } from "../../client/base/text.ts";
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
+import { partyOf, shownName } from "../../protocol/governance/names.ts";
+import {
+  EVERY_PARTY,
+  QUOTA_PREFIX,
+  quotaIn,
+  RULE_PREFIX,
+  ruleIn,
+  ruleValue,
+  SUCCESSOR_PREFIX,
+  successorFault,
+} from "../../protocol/governance/rules.ts";
+import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { rangeText } from "../../protocol/store/refusal-text.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { rangeOf } from "./after-steps.ts";
+import type { DescriptionContext, Field, Words } from "./description.ts";
+import { quotedKey } from "./effects/phrases.ts";
+import { administeringParties } from "./parties.ts";
+import { guardedBy, idOf, listOutdated, listUnchecked, rangesAtStake, reachesPolicy } from "./present.ts";
+import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
+
+const TITLE_KEY_BYTES_MAX = 64;
+const LISTED_MAX = 8;
+
+const keysText = (range: KeyRange): string => rangeText(range, quotedKey);
+const listed = (items: readonly string[]): string =>
+  items.slice(0, LISTED_MAX).join(", ") + (items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : "");
+
+export function jointWriteWords(context: DescriptionContext, write: JointWrite): Words {
+  if (write.type === "compact") {
+    const newest = context.present?.history?.revision ?? Infinity;
+    const fault =
+      write.revision > newest ? `revision ${write.revision} is in the future; the newest is ${newest}` : null;
+    return { title: `delete the history before revision ${write.revision}`, fault };
+  }
+  const { conditions, operations } = write;
+  const meanings = operations.map((operation) => meaningOf(context, operation));
+  const ranges = operations.map(rangeOf);
+  const guarded = guardedBy(conditions, context.present);
+  const unguarded = rangesAtStake(operations).filter((range) => !guarded.has(idOf(range)));
+  const unchecked = context.reviews && !context.isOverview ? listUnchecked(write, context.present) : [];
+  const outdated = listOutdated(conditions, context.present);
+  const warn = (found: readonly KeyRange[], textOf: (keys: string) => string): string[] =>
+    found.length === 0 ? [] : [textOf(listed(found.map(keysText)))];
+  const others = operations.length < 2 ? "" : `, and ${counted(operations.length - 1, "more change")}`;
+  const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";
+  const ofPolicy = isHidden && ranges.some(reachesPolicy) ? ", including rules or quotas" : "";
+  const isRepeated = new Set(ranges.map(idOf)).size < ranges.length;
+  return {
+    title: `${meanings[0]?.title ?? "write nothing"}${others}${ofPolicy}`,
+    fields: [...conditions.map(conditionField), ...operations.flatMap((operation) => fieldsOf(context, operation))],
+    notes: meanings.flatMap(({ notes = [] }) => notes),
+    warnings: [
+      ...warn(outdated, (keys) => `this will be refused, because of a later write to ${keys}`),
+      ...warn(
+        unguarded,
+        (keys) => `no comparison guards ${keys}, so changes made in the meantime would be overwritten`,
+      ),
+      ...warn(unchecked, (keys) => `this review has not read ${keys}, so the comparisons are unchecked`),
+      ...(context.reviews
+        ? operations.flatMap((operation) => ruleWarnings(operation, conditions, context.present))
+        : []),
+      ...leaseWarnings(write, context.present),
+    ],
+    fault: meanings.find(({ fault }) => fault)?.fault ?? (isRepeated ? "it changes a key twice" : null),
+  };
+}
+
+export function levelOfJointWrite(write: JointWrite): number {
+  if (write.type === "compact") return SINCE.rules;
+  if (write.conditions.some(({ target }) => target === KEY_COUNT_TARGET)) return SINCE.keyCounts;
+  const setsSuccessor = (operation: JointOperation): boolean =>
+    operation.type === "put" && latin1(operation.key).startsWith(SUCCESSOR_PREFIX);
+  return write.operations.some(setsSuccessor) ? SINCE.successors : SINCE.rules;
+}
+
+/** An unused operand is signed too, so it is shown unless empty. */
+function conditionField(comparison: Comparison): Field {
+  const { number, bytes } = comparison;
+  const target = [...TARGETS, "number of keys"][comparison.target] ?? `field ${comparison.target}`;
+  const relation = RELATIONS[comparison.relation] ?? `relation ${comparison.relation}`;
+  const usesBytes = target === "value" || target === "lease";
+  const operands = [
+    ...(!usesBytes || number > 0 ? [number] : []),
+    ...(usesBytes || bytes.length > 0 ? [quotedBytes(bytes)] : []),
+  ];
+  return { label: "only if", value: `${keysText(rangeOf(comparison))}: ${target} ${relation} ${operands.join(" ")}` };
+}
+
+function fieldsOf(context: DescriptionContext, operation: JointOperation): Field[] {
+  const range = rangeOf(operation);
+  const found = context.present?.of(range);
+  const value = found?.value
+    ? quotedBytes(found.value)
+    : "a value that is too large to show, or that this key may not read";
+  const now =
+    operation.type === "deleteRange"
+      ? keysIn(context, range)
+      : found?.changingKeys !== undefined
+        ? "unknown, because the key keeps changing"
+        : found?.writers.length
+          ? `${value}, by ${whoWrote(context, found.writers[0]?.id)}`
+          : found?.more
+            ? "unchecked, because the review reads too many keys"
+            : "absent";
+  return [
+    { label: operation.type === "deleteRange" ? "delete range" : operation.type, value: keysText(range) },
+    ...(found ? [{ label: "now", value: now }] : []),
+    ...(operation.type === "put" ? [{ label: "new", value: quotedBytes(operation.value) }] : []),
+  ];
+}
+
+function whoWrote({ names }: DescriptionContext, id: Uint8Array | undefined): string {
+  return id?.length ? shownName(names.get(hex(id)), id) : "an unknown writer";
+}
+
+function keysIn(context: DescriptionContext, range: KeyRange): string {
+  const { writers = [], more = false, changingKeys } = context.present?.of(range) ?? {};
+  if (changingKeys !== undefined) return `${more ? "more than" : "about"} ${changingKeys} keys, which keep changing`;
+  const counts = writers
+    .toSorted((a, b) => b.keys - a.keys)
+    .map(({ id, keys }) => `${keys} by ${whoWrote(context, id)}`);
+  return `${more ? "more than " : ""}${counted(
+    writers.reduce((sum, { keys }) => sum + keys, 0),
+    "key",
+  )}${counts.length > 0 ? `: ${listed(counts)}` : ""}`;
+}
+
+function meaningOf(context: DescriptionContext, operation: JointOperation): Words {
+  const range = rangeOf(operation);
+  const { from: key } = range;
+  const value = operation.type === "put" ? latin1(operation.value) : null;
+  const isKey = operation.type !== "deleteRange";
+  if (isKey && key.startsWith(RULE_PREFIX)) return ruleWords(context, key.slice(RULE_PREFIX.length), value);
+  if (isKey && key.startsWith(QUOTA_PREFIX)) return quotaWords(context, key.slice(QUOTA_PREFIX.length), value);
+  if (isKey && key.startsWith(SUCCESSOR_PREFIX))
+    return successorWords(context, key.slice(SUCCESSOR_PREFIX.length), value);
+  const isShort = key.length + (isKey ? 0 : (range.to?.length ?? 0)) <= TITLE_KEY_BYTES_MAX;
+  return { title: `${value === null ? "delete" : "put"} ${isShort ? keysText(range) : "keys with long names"}` };
+}
+
+function ruleWords(context: DescriptionContext, prefix: string, value: string | null): Words {
+  if (value === null) return { title: `delete the rule for ${quotedKey(prefix)}` };
+  const rule = ruleIn(prefix, value);
+  if (typeof rule === "string") return { title: "set an invalid rule", fault: rule };
+  const { present } = context;
+  const found = present?.rulePrefixes.includes(prefix) ? undefined : present?.of(rangeOfPrefix(prefix));
+  const other = present?.rulePrefixes.find(
+    (each) => each !== prefix && (each.startsWith(prefix) || prefix.startsWith(each)),
+  );
+  const notes = [
+    rule.shared && "every party's main client may read and write these keys",
+    found?.writers.length &&
+      `there are ${keysIn(context, rangeOfPrefix(prefix))}${rule.kind === "owned" ? "; each belongs to the party of its writer" : ""}`,
+    other !== undefined && `rules cannot be nested, so this one is refused while ${quotedKey(other)} has a rule`,
+  ];
+  return {
+    title: `set the rule for ${quotedKey(prefix)} to ${ruleValue(rule)}`,
+    notes: notes.filter((note) => typeof note === "string"),
+  };
+}
+
+function successorWords(context: DescriptionContext, party: string, successor: string | null): Words {
+  if (successor === null) return { title: `delete the successor of ${quotedKey(party)}` };
+  const fault = successorFault(party, successor);
+  if (fault !== null) return { title: "set an invalid successor", fault };
+  const parties = administeringParties(context.chain.newest, context.names);
+  const deleting = `below level ${SINCE.freeDeletions}, if ${successor} deletes many of these keys, quotas can shorten the history of all parties`;
+  const notes = [
+    `while ${party} is not a party, the keys and leases of its clients belong to ${successor}; no grant changes`,
+    ...((context.level ?? SINCE.freeDeletions) < SINCE.freeDeletions ? [deleting] : []),
+    ...(context.namesUnread || parties.includes(successor) ? [] : [`there is no party ${successor} now`]),
+  ];
+  return { title: `make ${successor} the successor of ${party}`, notes };
+}
+
+function quotaWords(context: DescriptionContext, party: string, value: string | null): Words {
+  const { present, names, chain, namesUnread } = context;
+  const bytes = quotaIn(party, value ?? "0");
+  if (typeof bytes === "string") return { title: `change an invalid quota`, fault: value === null ? null : bytes };
+  const which = party === EVERY_PARTY ? "the default quota" : `the quota of ${party}`;
+  if (value === null) return { title: `delete ${which}` };
+  const parties = administeringParties(chain.newest, names);
+  const strangers = (present?.clients ?? [])
+    .filter(({ id, write }) => write.length > 0 && !parties.includes(partyOf(names.get(id) ?? "?")))
+    .map(({ id }) => shownName(names.get(id), id));
+  const notes = [
+    present?.open && "quotas have no effect in an open cluster",
+    party !== EVERY_PARTY && !namesUnread && !parties.includes(party) && `there is no party ${party} now`,
+    party === EVERY_PARTY &&
+      !present?.usage?.quotas.has(EVERY_PARTY) &&
+      "with a default quota, history is kept for at least 5 minutes, and compaction needs a proposal; the default retention sustains about 3,300 changes or 3.4 MiB a second",
+    party === EVERY_PARTY &&
+      strangers.length > 0 &&
+      `these clients have no party, so they will be unable to add data: ${listed(strangers)}`,
+  ];
+  return { title: `set ${which} to ${formatBytes(bytes)}`, notes: notes.filter((note) => typeof note === "string") };
+}

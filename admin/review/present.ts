@@ -1,0 +1,161 @@
+/** What a proposal would replace. None of it is signed, and it may change before the proposal is executed. */
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import type { Removal } from "../../protocol/governance/record.ts";
+import {
+  isPolicyOrSuccessorKey,
+  OFFER_PREFIX,
+  QUOTA_PREFIX,
+  RULE_PREFIX,
+  SUCCESSOR_PREFIX,
+} from "../../protocol/governance/rules.ts";
+import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
+import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import type { Access, PresentRange } from "./access-state.ts";
+import { rangeOf } from "./after-steps.ts";
+import type { ClusterUsage } from "./consequences.ts";
+import type { PresentHistory } from "./effects/history.ts";
+import type { Contents } from "./effects/owners.ts";
+
+/**
+ * `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners
+ * can change.
+ */
+export interface Present extends Access, Contents {
+  readonly rulePrefixes: readonly string[];
+  /** Undefined if the steps cannot change it; null if it could not be read. */
+  readonly usage?: ClusterUsage | null | undefined;
+  /** Likewise. */
+  readonly history?: PresentHistory | null | undefined;
+  /** Undefined unless a step grants rights to a new client; null if it could not be read. */
+  readonly maxClients?: number | null | undefined;
+  /** Newest first. Undefined unless a step grants rights, or names an existing client. */
+  readonly removals?: readonly Removal[] | undefined;
+}
+
+export function concernsAccess({ type }: Step): boolean {
+  return ["grant", "revoke", "name", "apply", "reconfigure", "upgrade"].includes(type);
+}
+
+export function concernsHistory(step: Step): boolean {
+  return step.type === "history" || jointWriteIn(step)?.type === "compact";
+}
+
+export function reachesPolicy(range: KeyRange): boolean {
+  return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(range, rangeOfPrefix(prefix)));
+}
+
+export function reachesPolicyOrOffers(range: KeyRange): boolean {
+  return reachesPolicy(range) || overlaps(range, rangeOfPrefix(OFFER_PREFIX));
+}
+
+/** Below level 7 there is no quota. */
+export function concernsUsage(steps: readonly Step[], level: number): boolean {
+  const reaches = (operation: JointOperation): boolean =>
+    [QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(rangeOf(operation), rangeOfPrefix(prefix)));
+  const movesData = ({ type }: Step): boolean => ["grant", "name", "reconfigure", "upgrade"].includes(type);
+  return level >= SINCE.rules && (steps.flatMap(operationsIn).some(reaches) || steps.some(movesData));
+}
+
+/** Null for other steps, and for malformed ones. */
+export function jointWriteIn({ type, body }: Step): JointWrite | null {
+  const write = type === "apply" ? decoded(() => decodeJointWrite(body)) : null;
+  return write === null || isRejection(write) ? null : write;
+}
+
+export function operationsIn(step: Step): readonly JointOperation[] {
+  const write = jointWriteIn(step);
+  return write?.type === "txn" ? write.operations : [];
+}
+
+export function rangesIn(operations: readonly JointOperation[]): KeyRange[] {
+  return operations.flatMap((operation) => {
+    const range = rangeOf(operation);
+    const key = operation.type === "put" ? range.from : "";
+    if (key.startsWith(RULE_PREFIX)) return [range, rangeOfPrefix(key.slice(RULE_PREFIX.length))];
+    return rangesAtStake([operation]);
+  });
+}
+
+export function idOf({ from, to }: KeyRange): string {
+  return JSON.stringify([from, to]);
+}
+
+/** The ranges that these operations write, or let a party write by an offer; each once. */
+export function rangesAtStake(operations: readonly JointOperation[]): KeyRange[] {
+  const ranges = operations.flatMap((operation) => {
+    const range = rangeOf(operation);
+    const isOffer = operation.type === "put" && range.from.startsWith(OFFER_PREFIX);
+    return isOffer ? [range, rangeOfKey(range.from.slice(OFFER_PREFIX.length))] : [range];
+  });
+  return [...new Map(ranges.map((range) => [idOf(range), range])).values()];
+}
+
+/**
+ * The ids of the ranges in which these conditions protect later changes from being overwritten. Includes those of
+ * `listUnchecked`.
+ */
+export function guardedBy(conditions: readonly Comparison[], present: Present | null | undefined): Set<string> {
+  const guards = conditions.filter((condition) => judgeGuard(condition, present) !== "weak");
+  return new Set(guards.map(rangeOf).map(idOf));
+}
+
+/** The ranges that `present` lacks, so that their comparisons cannot be judged. */
+export function listUnchecked(
+  { conditions, operations }: Extract<JointWrite, { type: "txn" }>,
+  present: Present | null | undefined,
+): KeyRange[] {
+  const unchecked = conditions.filter((condition) => judgeGuard(condition, present) === "unchecked");
+  const ids = new Set(unchecked.map(rangeOf).map(idOf));
+  return rangesIn(operations).filter((range) => ids.delete(idOf(range)));
+}
+
+/** The ranges that were written after the revision that a condition requires. */
+export function listOutdated(conditions: readonly Comparison[], present: Present | null | undefined): KeyRange[] {
+  return conditions.flatMap((condition) => {
+    const [range, relation] = [rangeOf(condition), RELATIONS[condition.relation]];
+    const found = present?.of(range);
+    if (!found || TARGETS[condition.target] !== "modRevision" || isInertPolicyKey(range, found)) return [];
+    const highest = relation === "=" ? condition.number : relation === "<" ? condition.number - 1 : Infinity;
+    return found.modRevision > highest ? [range] : [];
+  });
+}
+
+/**
+ * Whether this is the key of a rule, quota or successor that the parties have not written. From level 9 on it counts as
+ * absent.
+ */
+export function isInertPolicyKey(range: KeyRange, { writers }: PresentRange): boolean {
+  return (
+    isOneKey(range) && isPolicyOrSuccessorKey(range.from) && !writers.some(({ id }) => latin1(id) === JOINT_WRITER)
+  );
+}
+
+function judgeGuard(condition: Comparison, present: Present | null | undefined): "sound" | "weak" | "unchecked" {
+  const [target, relation, range] = [TARGETS[condition.target], RELATIONS[condition.relation], rangeOf(condition)];
+  // Another party can write the same value, or attach the same lease.
+  if (target === undefined || target === "value" || target === "lease") return "weak";
+  if (relation !== "=" && relation !== "<") return "weak";
+  const highest = relation === "=" ? condition.number : condition.number - 1;
+  const found = present?.of(range);
+  const isUnread = !found || found.more;
+  if (highest <= 0) {
+    if (!isOneKey(range)) return "sound";
+    if (isUnread) return "unchecked";
+    if (found.modRevision === 0) return "sound";
+    // The proposal can wait for the key's deletion and undo it, unless the replicas count the key as absent.
+    const isExempt =
+      target === "modRevision" && relation === "=" && (present?.state?.level ?? 0) >= SINCE.unvetoedRules;
+    return isExempt && found.changingKeys === undefined && isInertPolicyKey(range, found) ? "sound" : "weak";
+  }
+  // A write keeps `createRevision`, and `version` starts again after a deletion.
+  if (target !== "modRevision") return "weak";
+  // A deleted key has revision 0, so a put would undo the deletion. No operation creates keys by a range.
+  if (relation === "<" && isOneKey(range)) return "weak";
+  if (isUnread) return "unchecked";
+  return highest <= found.modRevision ? "sound" : "weak";
+}

@@ -1,0 +1,76 @@
+/**
+ * Warns if the keys under a new `owned` rule, or keys with a lease, could change between a review and its execution
+ * (docs/internals/rules.md, "Joint writes").
+ */
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
+import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
+import { RULE_PREFIX, ruleIn, type StoredRule } from "../../protocol/governance/rules.ts";
+import { rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { rangeText } from "../../protocol/store/refusal-text.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { keysIn } from "./access-state.ts";
+import { rangeOf } from "./after-steps.ts";
+import { leasedKeysText } from "./consequences.ts";
+import { quotedKey } from "./effects/phrases.ts";
+import { guardedBy, idOf, type Present } from "./present.ts";
+
+const JOINT_FIRST = "set the rule to joint first, check the keys, and then set it to owned";
+
+export function ruleWarnings(
+  operation: JointOperation,
+  conditions: readonly Comparison[],
+  present: Present | null | undefined,
+): string[] {
+  const rule = ruleSetBy(operation);
+  // Under any existing rule, no party can change another's keys.
+  if (rule?.kind !== "owned" || present?.rulePrefixes.includes(rule.prefix)) return [];
+  const range = rangeOfPrefix(rule.prefix);
+  const keys = `the keys under ${quotedKey(rule.prefix)}`;
+  const found = present?.of(range);
+  const own = conditions.filter((condition) => idOf(rangeOf(condition)) === idOf(range));
+  const revisions = own.filter(({ target }) => TARGETS[target] === "modRevision");
+  if (guardedBy(revisions, present).size === 0) {
+    const why = found?.more ? `there are more than ${PRESENT_KEYS_MAX} keys, so ` : "";
+    return [
+      `${why}no comparison guards ${keys}, and a party that overwrites one before the last approval will own it; ${JOINT_FIRST}`,
+    ];
+  }
+  if (found?.changingKeys !== undefined) return [`${keys} keep changing, which voids this proposal; ${JOINT_FIRST}`];
+  const countsKeys = ({ target, relation, number }: Comparison): boolean =>
+    target === KEY_COUNT_TARGET && RELATIONS[relation] === "=" && (!found || number >= keysIn(found));
+  if (own.some(countsKeys) || (found && keysIn(found) === 0)) return [];
+  return [
+    `the comparison does not notice if one of ${keys} is deleted, which needs level 8, and any party could then take it; ${JOINT_FIRST}`,
+  ];
+}
+
+/** The end of a lease changes its keys under every rule, and its holder chooses when. */
+export function leaseWarnings(
+  { conditions, operations }: Extract<JointWrite, { type: "txn" }>,
+  present: Present | null | undefined,
+): string[] {
+  const compared = conditions.map(rangeOf).filter((range) => present?.of(range)?.leased);
+  const keys = [...new Set(compared.map((range) => rangeText(range, quotedKey)))].join(", ");
+  const todo = `to set an owned rule, ${JOINT_FIRST}; for other writes under a joint rule, use --no-compare`;
+  const ruled = operations.flatMap((operation) => {
+    const rule = ruleSetBy(operation);
+    const found = rule && present?.of(rangeOfPrefix(rule.prefix));
+    if (!rule || !(found?.leased || found?.more)) return [];
+    if (present?.state?.rules.some(({ prefix, kind }) => prefix === rule.prefix && kind === rule.kind)) return [];
+    const text = leasedKeysText(present?.state?.level ?? SINCE.rules, { ...found, kind: rule.kind });
+    return [`the rule covers the keys under ${quotedKey(rule.prefix)}, and ${text}`];
+  });
+  return [
+    ...(keys === "" ? [] : [`it compares ${keys}, so the end of a lease there voids this proposal; ${todo}`]),
+    ...ruled,
+  ];
+}
+
+export function ruleSetBy(operation: JointOperation): StoredRule | null {
+  const { from: key } = rangeOf(operation);
+  if (operation.type !== "put" || !key.startsWith(RULE_PREFIX)) return null;
+  const rule = ruleIn(key.slice(RULE_PREFIX.length), latin1(operation.value));
+  return typeof rule === "string" ? null : rule;
+}

@@ -1,0 +1,136 @@
+/**
+ * The review on one screen (protocol section 11, "The screen").
+ *
+ * Invariants:
+ * 1. The order is fixed: title, effects by rank, keys, warnings, and last whether one party gains control.
+ * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped
+ *    silently.
+ * 3. Each line that omits something is `isAbridged`, and the caller then prints the whole review above the screen.
+ */
+import { counted, timeText } from "../../client/base/text.ts";
+import type { Field } from "./description.ts";
+import { isAbridged, rowsOf, shortened } from "./effects/phrases.ts";
+import { type Finding, isStandard, SOLE_CONTROL, STOPS_CLUSTER } from "./finding.ts";
+import type { Review } from "./review.ts";
+
+const KEYS_MAX = 6;
+const DETAIL_ROWS_MAX = 6;
+const FINDING_ROWS_MAX = 8;
+export const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
+
+/** `validity` is false for steps that are sent at once. */
+export function screenLines(review: Review, { validity = true } = {}): string[] {
+  const { mainEffects = [], keysToConfirm: keys = [], warnings, note } = review;
+  const hasKeys = keys.length > 0;
+  const others = warnings.filter(({ code }) => code !== SOLE_CONTROL && !(hasKeys && code === "NEW_KEYS"));
+  const summary = [
+    shortened(review.title.replace(/: view \d+ -> \d+(?=$|; also name [^"]*$)/, ""), 2),
+    ...mainEffects.filter(({ text }) => !others.some((each) => each.text === text)).map(({ text }) => `  ${text}`),
+    ...(isStandard(review) ? detailLines(review).map((line) => `  ${line}`) : []),
+    ...(hasKeys ? ["confirm each key with its owner, over a channel that the proposer does not control:"] : []),
+    ...keyLines(keys.slice(0, KEYS_MAX)),
+    ...(keys.length > KEYS_MAX ? [`  and ${counted(keys.length - KEYS_MAX, "more key")}; see --steps`] : []),
+    ...(note === "" ? [] : [shortened(`the proposer says: ${note}`, 1)]),
+  ];
+  const findings = [
+    ...findingLines("warning", others),
+    ...findingLines("needs --force", review.risks),
+    ...findingLines("cannot be approved", review.refusals),
+    ...(warnings.some(({ code }) => code === STOPS_CLUSTER) ? [STOPS] : []),
+    ...warnings.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
+  ];
+  const rest = [...summary, ...findings].some(isAbridged) ? "READ THE REST ABOVE" : "--steps shows every signed field";
+  return [...summary, [...listTerms(review, { validity }), rest].join("; "), ...findings];
+}
+
+/** The signed fields that apply to all steps. */
+export function listTerms({ notAfterMs, dropsOldClients }: Review, { validity = true } = {}): string[] {
+  return [
+    ...(validity ? [`valid until ${timeText(notAfterMs)}`] : []),
+    ...(dropsOldClients ? ["drops clients of 0.1.0"] : []),
+  ];
+}
+
+export function keyLines(keys: readonly Field[]): string[] {
+  const width = Math.max(...keys.map(({ label }) => label.length + 1));
+  return keys.map(({ label, value }) => `  ${`${label}:`.padEnd(width)} ${value}`);
+}
+
+/**
+ * What the steps sign beyond their title, effects and keys, and the notes on the main steps. Of several changes, only
+ * the last view stays.
+ */
+export function detailLines(review: Review): string[] {
+  const { steps, effects = [], warnings } = review;
+  const main = steps.filter(({ type }) => !["name", "invite"].includes(type));
+  const lastView = main.findLast(({ type }) => type === "reconfigure");
+  const noted = new Set((lastView ? [lastView] : main).flatMap((step) => step.notes));
+  const notes = [...noted].filter((note) => !warnings.some(({ text }) => text === note));
+  const invited = steps.filter(({ type }) => type === "invite" && !lastView).flatMap((step) => step.fields);
+  const written = effects.some(({ code }) => code === "DATA") ? main.flatMap((step) => step.fields) : [];
+  const bounded = (all: string[], what: string): string[] =>
+    rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN here`];
+  return [
+    ...bounded([...invited.map(({ label, value }) => `${label}: ${value}`), ...operationLines(written)], "the values"),
+    ...bounded(conditionLines(main.flatMap((step) => step.fields)), "the conditions"),
+    ...bounded(listSubjects(review), "some steps"),
+    ...bounded(
+      notes.map((note) => shortened(`note: ${note}`, 2)),
+      counted(notes.length, "note"),
+    ),
+  ];
+}
+
+/**
+ * Omits the usual condition that a written key is unchanged, because the review warns if it is weak or outdated. That
+ * holds only for a key's sole condition: next to a sound one, a weak one draws no warning.
+ */
+function conditionLines(fields: readonly Field[]): string[] {
+  const written = new Set(fields.flatMap(({ label, value }) => (label === "put" || label === "delete" ? value : [])));
+  const conditions = [...new Set(fields.flatMap(({ label, value }) => (label === "only if" ? value : [])))];
+  const isUsual = (condition: string): boolean => {
+    const key = condition.replace(/: modRevision = \d+$/, "");
+    return written.has(key) && conditions.every((other) => other === condition || !other.startsWith(`${key}: `));
+  };
+  return conditions.filter((condition) => !isUsual(condition)).map((condition) => `only if ${condition}`);
+}
+
+/**
+ * Whom each step concerns, unless that is a key to confirm. The effects are not enough: they omit a step that changes
+ * nothing today, and show only a key's first digits, which a made-up id can share.
+ */
+function listSubjects({ steps, keysToConfirm = [] }: Review): string[] {
+  // The title has only the last level.
+  if (steps.length > 1 && steps[0]?.type === "upgrade") return [`first ${steps[0].title}`];
+  return steps.flatMap(({ type, title, fields }) => {
+    const key = fields.find(({ label }) => label === "client" || label === "key")?.value;
+    if (key === undefined) return [];
+    if (type === "revoke") return `revoked client: ${key}`;
+    if (keysToConfirm.some(({ value }) => value === key)) return [];
+    return type === "name" && steps.length > 1
+      ? `${title}; key: ${key}`
+      : `${type === "name" ? "key" : "client"}: ${key}`;
+  });
+}
+
+/** One line for each operation. The present value is not the proposer's text, so it may be cut. */
+function operationLines(fields: readonly Field[]): string[] {
+  const lines: string[] = [];
+  for (const { label, value } of fields) {
+    if (label === "now") lines.push(`${lines.pop()}; now: ${shortened(value, 1)}`);
+    else if (label === "new") lines.push(`${lines.pop()}; new: ${value}`);
+    else if (label !== "only if") lines.push(`${label} ${value}`);
+  }
+  return lines;
+}
+
+/** If they are too many, the first of each kind stands for the others. */
+function findingLines(word: string, findings: readonly Finding[]): string[] {
+  const all = findings.map(({ text }) => `${word}: ${text}`);
+  if (rowsOf(all) <= FINDING_ROWS_MAX) return all;
+  return [...new Set(findings.map(({ code }) => code))].map((code) => {
+    const [first = "", ...rest] = all.filter((_, at) => findings[at]?.code === code);
+    const line = shortened(first, code === STOPS_CLUSTER ? FINDING_ROWS_MAX : 2);
+    return rest.length === 0 ? line : `${line} (and ${rest.length} more like it; see --steps)`;
+  });
+}
