@@ -13,7 +13,7 @@ import {
 } from "../client/base/client-rights.ts";
 import { grantBody } from "../client/base/grant-arguments.ts";
 import type { CallOptions, HistoryLimits, Key } from "../client/base/kv-types.ts";
-import { CALL, checkOptions, invalidCall, type Known, kindOf } from "../client/base/options.ts";
+import { CALL, checkOptions, type Known } from "../client/base/options.ts";
 import type { Clock } from "../client/base/ports.ts";
 import { levelTooLow, unexpected } from "../client/base/results.ts";
 import { refuseStars } from "../client/base/stars.ts";
@@ -178,20 +178,6 @@ export class Administration implements AsyncDisposable {
         if (!(error instanceof QuorateError && error.code === "BUSY") || attempt === ATTEMPTS_MAX) throw error;
       }
     }
-  }
-
-  /**
-   * Sets whether clients must encrypt their connections. Clients of the first release (level 0) cannot encrypt. If
-   * `required` is true, the cluster rejects them from now on. All later releases always encrypt.
-   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`
-   * @example
-   * ```ts
-   * await administration.requireEncryption(true);
-   * ```
-   */
-  async requireEncryption(required: boolean, options: CallOptions = {}): Promise<void> {
-    checkOptions("requireEncryption", options, CALL);
-    await this.order(encryptionStep(required), options);
   }
 
   /**
@@ -380,13 +366,6 @@ export function moveStep(replica: number): Step {
 /** @throws QuorateError INVALID_ARGUMENT */
 export function grantStep(options: GrantOptions): Step {
   return { type: "grant", body: grantBody(options) };
-}
-
-/** @throws QuorateError INVALID_ARGUMENT */
-export function encryptionStep(required: boolean): Step {
-  if (typeof required !== "boolean")
-    throw invalidCall("requireEncryption", `expects true or false, not ${kindOf(required)}`);
-  return encodeStep("encryption", required);
 }
 
 export function limitStep(maxClients: number): Step {

@@ -28,7 +28,6 @@ const CHANGES: { readonly [C in ProposedChange as C["type"]]: Known<Omit<C, "typ
   revoke: { id: true, others: true },
   limitClients: { maxClients: true },
   limitHistory: { limits: true },
-  requireEncryption: { required: true },
   moveLeader: { replica: true },
   upgrade: { to: true },
   name: { names: true },

@@ -15,7 +15,7 @@ import type { Step } from "../protocol/governance/proposal.ts";
 import { firstIssue } from "../protocol/membership/cluster.ts";
 import type { Address, Change } from "../protocol/membership/reconfiguration.ts";
 import type { Member, ReplicaId } from "../protocol/ordering/view.ts";
-import { encryptionStep, type GrantOptions, grantStep, historyStep, limitStep, moveStep } from "./administration.ts";
+import { type GrantOptions, grantStep, historyStep, limitStep, moveStep } from "./administration.ts";
 import { type JointChange, jointStep } from "./joint-steps.ts";
 import { type Joiner, type KeyName, partySteps, type StepContext, standardSteps } from "./review/standard-steps.ts";
 
@@ -44,7 +44,6 @@ export type ProposedChange =
   | { readonly type: "revoke"; readonly id: string; readonly others?: readonly string[] | undefined }
   | { readonly type: "limitClients"; readonly maxClients: number }
   | { readonly type: "limitHistory"; readonly limits: HistoryLimits }
-  | { readonly type: "requireEncryption"; readonly required: boolean }
   | { readonly type: "moveLeader"; readonly replica: ReplicaId }
   | { readonly type: "upgrade"; readonly to?: number | undefined }
   | { readonly type: "name"; readonly names: readonly KeyName[] }
@@ -92,8 +91,6 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
       return [limitStep(change.maxClients)];
     case "limitHistory":
       return [historyStep(change.limits)];
-    case "requireEncryption":
-      return [encryptionStep(change.required)];
     case "moveLeader":
       return [moveStep(change.replica)];
     case "addParty":

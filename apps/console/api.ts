@@ -35,7 +35,7 @@ export interface StatusReport {
  * Why something could not be read from a quorum. `release`: too many replicas are too old. `unknown`: no such proposal.
  */
 export interface ReadProblem {
-  readonly cause: "rights" | "release" | "quorum" | "unknown" | "other";
+  readonly cause: "rights" | "quorum" | "unknown" | "other";
   readonly text: string;
 }
 

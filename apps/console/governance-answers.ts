@@ -5,7 +5,6 @@
 
 import { Governance } from "../../admin/governance.ts";
 import { realTransport } from "../../admin/members/network.ts";
-import { OLDER_RELEASE } from "../../admin/reads/equal-answers.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { quotedBytes } from "../../client/base/text.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
@@ -70,11 +69,11 @@ export class GovernanceAnswers {
   }
 }
 
-function causeOf({ code, detail }: QuorateError): ReadProblem["cause"] {
-  if (code === "NOT_PERMITTED" || (code === "REFUSED" && detail.reason !== OLDER_RELEASE)) return "rights";
+function causeOf({ code }: QuorateError): ReadProblem["cause"] {
+  if (code === "NOT_PERMITTED" || code === "REFUSED") return "rights";
   if (code === "QUORUM_UNAVAILABLE" || code === "TIMEOUT") return "quorum";
   if (code === "INVALID_ARGUMENT") return "unknown";
-  return detail.reason === OLDER_RELEASE ? "release" : "other";
+  return "other";
 }
 
 async function grantsOf(governance: Governance): Promise<Grants> {

@@ -3,13 +3,11 @@
 import { Command } from "commander";
 import type { ClientList, ClientRights, EffectiveRights } from "../../client/base/client-rights.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
 import { helpTail } from "../input/globals.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
-import { NO_READER } from "../signers/connecting.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { escaped, prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
-import { ADMIN_KEY_OPTION, administered, administratorFiles } from "../view/administrators.ts";
+import { ADMIN_KEY_OPTION, administratorFiles } from "../view/administrators.ts";
 
 interface NamedList extends ClientList {
   readonly names: ReadonlyMap<string, string>;
@@ -42,19 +40,11 @@ export function listCommand(io: Io): Command {
     });
 }
 
-async function listOf(invocation: Invocation, adminKey: readonly string[] | undefined): Promise<NamedList> {
-  try {
-    return await reading(invocation, { adminKey }, async (governance) => {
-      const [list, names] = await Promise.all([governance.clients(), governance.names()]);
-      return { ...list, names };
-    });
-  } catch (error) {
-    const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
-    if (!refused || adminKey === undefined || error.detail.reason === NO_READER) throw error;
-    // Fall back to the LIST statement, which older releases support. It fails clearly without an administrator's key.
-    const list = await administered(invocation, adminKey, (administration) => administration.list());
-    return { ...list, names: new Map() };
-  }
+function listOf(invocation: Invocation, adminKey: readonly string[] | undefined): Promise<NamedList> {
+  return reading(invocation, { adminKey }, async (governance) => {
+    const [list, names] = await Promise.all([governance.clients(), governance.names()]);
+    return { ...list, names };
+  });
 }
 
 function notesOn({ rules = [], changing = [] }: NamedList, withRules: boolean): string {

@@ -30,7 +30,6 @@ import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
 import { administered } from "../view/administrators.ts";
-import { encryptionCommand } from "./client-encryption.ts";
 import { listCommand } from "./client-list.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -60,8 +59,7 @@ export function clientCommand(io: Io): Command {
     .addCommand(grantCommand(io))
     .addCommand(revokeCommand(io))
     .addCommand(listCommand(io))
-    .addCommand(limitCommand(io))
-    .addCommand(encryptionCommand(io));
+    .addCommand(limitCommand(io));
 }
 
 function hexPrefixes(flags: string, text: string): Option {

@@ -85,7 +85,7 @@ export function foundCommand(io: Io): Command {
           "whoever delivered the files does not control. If the fingerprints differ, compare charter.json, and run the command again:\n" +
           "it overwrites its earlier output unless the replica has started. With the same input it only restores missing files.\n" +
           "--from-snapshot founds a new cluster after more than f replicas are lost. Every party needs the same file and a new DIR. Mode,\n" +
-          "fault model, signed requests and required encryption are inherited. Without --clients, no party's client gets more than its\n" +
+          "fault model and signed requests are inherited. Without --clients, no party's client gets more than its\n" +
           "old one had. The command reports what the file proves.",
         json:
           '{"directory","cluster","fingerprint","clusterId","written":"founded"|"unchanged"|"replaced","replica",' +

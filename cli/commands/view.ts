@@ -38,7 +38,6 @@ import { type Io, writeOut } from "../terminal/io.ts";
 import { counted } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
-import { plainClientsAmong } from "../view/plain-clients.ts";
 import { setAddressesCommand } from "../view/set-addresses.ts";
 import { viewJson, viewText } from "../view/text.ts";
 import { upgradeCommand } from "./view-upgrade.ts";
@@ -80,14 +79,10 @@ function showCommand(io: Io): Command {
     .addHelpText(
       "after",
       helpTail({
-        notes:
-          'This command needs the key of a client with rights, or an administrator key (--identity admin.key). It shows "not encrypted"\n' +
-          '("encrypted":false in JSON) for a member whose release is too old to encrypt. It also lists the clients that connected without\n' +
-          "encryption in the last 7 days; use kv client encryption to reject such clients.",
+        notes: "This command needs the key of a client with rights, or an administrator key (--identity admin.key).",
         json:
           '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1,"names":[]},' +
-          '"members":[{"id":0,"name","host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"encrypted":true,"levelNewest":3}],' +
-          '"plainClients":{"refused":false,"count":1,"newest":[{"client","last"}]}}; ' +
+          '"members":[{"id":0,"name","host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"levelNewest":3}]}; ' +
           "levelNewest is the newest level that a member supports, or null if it does not report one; level is null if too few members respond; a name is null if there is none; " +
           'with --verifier-keys: {"view":0,"quorum":3,"verifierKeys":[]}',
         examples: ["kv view show", "kv view show -o json", "kv view show --verifier-keys"],
@@ -112,7 +107,7 @@ function showCommand(io: Io): Command {
         const reports = statuses.map((status) => ({ replica: status.replica, status }));
         const known = await knownAddresses(chooseCluster(globals));
         const names = (await viewNames(network, known, reports, globals.timeout)) ?? new Map();
-        const shown = { states, levels, plainClients: plainClientsAmong(kv.view, statuses), names };
+        const shown = { states, levels, names };
         await writeOut(io, format === "json" ? viewJson(kv.view, shown) : viewText(kv.view, shown));
       });
     });

@@ -4,7 +4,7 @@ import { InvalidArgumentError, Option } from "commander";
 import { HISTORY_BYTES, HISTORY_CHANGES, HISTORY_SECONDS } from "../../protocol/base/limits.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 
-const PROTECTIONS = ["threshold", "encryption", "owners", "retention"] as const;
+const PROTECTIONS = ["threshold", "owners", "retention"] as const;
 
 export type Protection = (typeof PROTECTIONS)[number];
 

@@ -31,7 +31,7 @@ export function refoundingLines(refounding: Refounding): string[] {
       : [];
     return [...lines, `lost         ${lost}; without --keep also ${unkept}`, ...limited];
   }
-  const { history, clientsMustEncrypt } = inCharter.kept;
+  const { history } = inCharter.kept;
   const names = otherNames(refounding).map(({ key, name }) => [key, name]);
   const table = (what: string, text: string): string[] => [
     `${INDENT}${what}; --drop-client ID leaves one out:`,
@@ -40,7 +40,7 @@ export function refoundingLines(refounding: Refounding): string[] {
   return [
     ...lines,
     `lost         ${lost}`,
-    `kept         at most ${refounding.inherited.maxClients} clients${clientsMustEncrypt ? "; clients must encrypt" : ""}`,
+    `kept         at most ${refounding.inherited.maxClients} clients`,
     `${INDENT}${historyText(history)}`,
     ...(keptClients.length === 0 ? [] : table("the rights of these clients", keptTable(refounding))),
     ...(names.length === 0 ? [] : table("the names of these clients", tableText(["CLIENT", "NAME"], names))),

@@ -37,7 +37,7 @@ export async function propose(
     const { review, steps } = draft;
     if (options.dryRun) await requireReleases(command, contact, review.raisesLevelTo);
     const decides = connection.view.administratorThreshold <= keys.length;
-    const grave = steps.some(({ type }) => ["reconfigure", "upgrade", "encryption"].includes(type));
+    const grave = steps.some(({ type }) => ["reconfigure", "upgrade"].includes(type));
     const asks = Boolean(io.stdin.isTTY) || (decides && grave);
     const words = { text: screenText(command, review), json: { review }, question: "propose and approve this?" };
     await runSequence(command, {

@@ -2,7 +2,6 @@
 
 import type { SurveyedContext } from "../../admin/ballots/survey.ts";
 import { nextNumber } from "../../admin/members/statements.ts";
-import { OLDER_RELEASE } from "../../admin/reads/equal-answers.ts";
 import { STILL_COMPLETABLE } from "../../admin/review/finding.ts";
 import { type Finding, type Review, type ReviewContext, reviewOf } from "../../admin/review/review.ts";
 import { knownView } from "../../client/files/known-cluster.ts";
@@ -63,8 +62,6 @@ export async function readUsageWarnings(command: Command, steps: readonly Step[]
     return await reading(command, command.options, (governance) => governance.usageWarnings(steps));
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
-    // Releases without these reads have no quotas.
-    if (error.detail.reason === OLDER_RELEASE) return [];
     const text = `if there are quotas, this may cut the history of all parties to 5 minutes; the usage could not be read: ${error.message}`;
     return [{ code: "USAGE_UNKNOWN", text }];
   }

@@ -20,7 +20,6 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { type Globals, refuseEmptyVariable } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 
-export const NO_READER = "NO_READER";
 const CANNOT_CONNECT = "an administrator key in an agent, token or key service cannot connect";
 const DETOUR = "another party must run kv proposal export, and kv proposal import after kv sign";
 export const NO_CLIENTS_WARNING = `${CANNOT_CONNECT}, and with --clients none its party's client cannot either; it needs --identity with its replica.key, or for each of its approvals ${DETOUR}`;
@@ -41,7 +40,7 @@ function clientPath({ globals, cluster }: Caller): string {
 
 function noReader(caller: Caller, code: ErrorCode, why: string): QuorateError {
   const todo = `with --identity, specify your replica.key, or a client key that may read everything; otherwise ${DETOUR}`;
-  return new QuorateError(code, `${CANNOT_CONNECT}, and ${clientPath(caller)} ${why}; ${todo}`, { reason: NO_READER });
+  return new QuorateError(code, `${CANNOT_CONNECT}, and ${clientPath(caller)} ${why}; ${todo}`);
 }
 
 /** The first of the keys that has its secret, else the client key. @throws QuorateError KEY_FILE_* */

@@ -57,8 +57,6 @@ export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored 
   if (old.signedRequests && !isMalicious) options.signedRequests = true;
   const had = contents.clients.filter(({ type }) => type === "granted" || type === "founding").length;
   if (had > 0) lines.push(`the rights of ${counted(had, "client")} are not restored; use kv client grant again`);
-  if (contents.settings.clientsMustEncrypt)
-    lines.push("clients need not encrypt until you run: kv client encryption required");
   const { history } = contents.settings;
   if (history.seconds !== HISTORY_SECONDS || history.changes !== HISTORY_CHANGES || history.bytes !== HISTORY_BYTES) {
     const limits = `--seconds ${history.seconds} --changes ${history.changes} --bytes ${history.bytes}`;
@@ -80,7 +78,6 @@ function refuseLosses(snapshot: Foundable, without: readonly Protection[]): void
   const { administratorThreshold } = snapshot.summary.view;
   const losses: [Protection, boolean, string][] = [
     ["threshold", administratorThreshold > 1, `one administrator would replace ${administratorThreshold} approvals`],
-    ["encryption", snapshot.contents.settings.clientsMustEncrypt, "clients would no longer have to encrypt"],
     ["owners", hasRules(snapshot), "keys under rules and quotas would lose their owners"],
     ["retention", exceedsDefaultRetention(snapshot.contents.settings.history), "history would be deleted sooner"],
   ];

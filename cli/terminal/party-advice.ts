@@ -2,7 +2,7 @@
 
 const PROPOSABLE = [
   "view (?:add|remove|replace|set-f|set-address|rotate-key|upgrade|set-administrators)",
-  "client (?:grant|limit|encryption)",
+  "client (?:grant|limit)",
   "party (?:add|replace|remove|successor)",
   "rule (?:set|delete|quota)",
   "name set",

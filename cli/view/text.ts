@@ -7,12 +7,10 @@ import { shownName } from "../../protocol/governance/names.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { tableText } from "../terminal/text.ts";
 import type { Levels } from "./levels.ts";
-import { type PlainClients, plainClientsJson, plainClientsText } from "./plain-clients.ts";
 
 export interface Observed {
-  readonly states: ReadonlyMap<ReplicaId, Pick<ReplicaState, "connected" | "encrypted">>;
+  readonly states: ReadonlyMap<ReplicaId, Pick<ReplicaState, "connected">>;
   readonly levels: Levels;
-  readonly plainClients: PlainClients;
   /** Names by signing key in hex. */
   readonly names: ReadonlyMap<string, string>;
 }
@@ -31,23 +29,16 @@ export function viewText(view: View, observed: Observed | null): string {
     `${member.adminPort}`,
     hex(member.signKey).slice(0, 16),
     ...(observed
-      ? [connectionText(observed.states.get(member.id)), `${observed.levels.newest.get(member.id) ?? "-"}`]
+      ? [observed.states.get(member.id)?.connected ? "yes" : "no", `${observed.levels.newest.get(member.id) ?? "-"}`]
       : []),
   ]);
   const columns = ["REPLICA", ...(names.size > 0 ? ["NAME"] : []), "HOST", "CLIENTS", "PEERS", "ADMIN", "SIGN KEY"];
   if (observed === null) return head + tableText(columns, rows);
   const signers = names.size > 0 ? `administrators: ${administrators.map(who).sort().join(", ")}\n` : "";
-  return (
-    head + tableText([...columns, "CONNECTED", "KNOWS LEVEL"], rows) + signers + plainClientsText(observed.plainClients)
-  );
+  return head + tableText([...columns, "CONNECTED", "KNOWS LEVEL"], rows) + signers;
 }
 
-function connectionText(state: Pick<ReplicaState, "connected" | "encrypted"> | undefined): string {
-  if (!state?.connected) return "no";
-  return state.encrypted ? "yes" : "yes, not encrypted";
-}
-
-export function viewJson(view: View, { states, levels, plainClients, names }: Observed): string {
+export function viewJson(view: View, { states, levels, names }: Observed): string {
   const { id, mode, n, f, quorum, digest, administrators, administratorThreshold: threshold } = view;
   const members = view.members.map((member) => {
     const { signKey, boxKey, ...rest } = member;
@@ -57,15 +48,13 @@ export function viewJson(view: View, { states, levels, plainClients, names }: Ob
       signKey: hex(signKey),
       boxKey: hex(boxKey),
       connected: states.get(member.id)?.connected ?? false,
-      encrypted: states.get(member.id)?.encrypted ?? false,
       levelNewest: levels.newest.get(member.id) ?? null,
     };
   });
   const shown = { view: id, mode, n, f, quorum, level: levels.inForce, digest: hex(digest) };
   const keys = administrators.map(hex);
   const named = { keys, threshold, names: keys.map((key) => names.get(key) ?? null) };
-  const clients = { plainClients: plainClientsJson(plainClients) };
-  return `${JSON.stringify({ ...shown, administrators: named, members, ...clients })}\n`;
+  return `${JSON.stringify({ ...shown, administrators: named, members })}\n`;
 }
 
 export function planText(plan: Plan): string {

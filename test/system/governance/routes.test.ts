@@ -53,7 +53,6 @@ test("every route keeps its exit codes, prompts and JSON for every kind of chang
    */
   const kinds: Record<string, () => string | Promise<string>> = {
     "a setting": () => `client limit ${100 + ++count}`,
-    "a setting with a question": () => "client encryption required",
     "a grant with a name": () => `client grant --keys ${keys} --read a/${++count} --name bob/app`,
     "a revocation": () =>
       done(`client grant --keys ${keys} --read a --admin-key ${alice} ${bob}`).then(() => `client revoke ${client}`),

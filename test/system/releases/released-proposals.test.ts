@@ -21,7 +21,6 @@ const SINGLE: Commands = [
   [5, "client grant --key-file app.pub --read b --write a"],
   [5, "client revoke CLIENT"],
   [5, "client limit 500"],
-  [5, "client encryption required --yes"],
   [5, "retention set --seconds 86400 --changes 200000 --bytes 268435456"],
   [6, "view add new/join.json --yes"],
   [6, "view replace 1 new/join.json --yes"],

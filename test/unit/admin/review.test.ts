@@ -18,7 +18,7 @@ import {
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import { encodeSignedStatement, encodeUpgrade, signStatement } from "../../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
-import { encodeRetention } from "../../../protocol/ordering/settings.ts";
+import { encodeClientEncryption, encodeRetention } from "../../../protocol/ordering/settings.ts";
 import type { Member, View } from "../../../protocol/ordering/view.ts";
 import { renderProposal } from "../apps/console/proposal-page.ts";
 import { addressOf, crypto } from "../protocol/view-fixture.ts";
@@ -72,7 +72,7 @@ describe("the review text of a proposal", () => {
     ...steps({ type: "revoke", id: "7".repeat(64) }),
     ...limit,
     ...steps({ type: "limitHistory", limits: { seconds: 600, changes: 20_000, bytes: 2 ** 30 } }),
-    ...steps({ type: "requireEncryption", required: true }),
+    { type: "encryption", body: encodeClientEncryption(true) },
     ...steps({ type: "upgrade" }, { level: 5 }),
   ];
 

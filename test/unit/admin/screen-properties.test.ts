@@ -60,7 +60,6 @@ const CHANGES: Record<string, ProposedChange> = {
   "an offer": { type: "write", do: [op.put(".quorate/offer/names/elm", "bob")] },
   "a compaction": { type: "compact", revision: 2n },
   "a retention": { type: "limitHistory", limits: { seconds: 7200, changes: 1e6, bytes: 2 ** 30 } },
-  "required encryption": { type: "requireEncryption", required: true },
 };
 
 /** Leaves out the digests of a reconfiguration, which follow from its change. */

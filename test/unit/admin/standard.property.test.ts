@@ -77,7 +77,6 @@ const change = fc.oneof(
   record("compact", { revision: fc.nat().map(BigInt) }),
   record("limitClients", { maxClients: fc.nat() }),
   record("limitHistory", { limits: fc.record({ seconds: fc.nat(), changes: fc.nat(), bytes: fc.nat() }) }),
-  record("requireEncryption", { required: fc.boolean() }),
   record("moveLeader", { replica }),
   record("upgrade", { to: optional(fc.nat(10)) }),
   record("add", { member, name: optional(name) }),

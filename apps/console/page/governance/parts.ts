@@ -106,10 +106,6 @@ const PROBLEMS: Readonly<Record<ReadProblem["cause"], readonly [title: string, t
     "Your key may not read this",
     "This requires an administrator, or a client that may read every key. Start kv ui with --identity and such a key. An administrator's key stays in kv ui, and never enters the browser.",
   ],
-  release: [
-    "The replicas are too old to report this",
-    "This requires a quorum of replicas that support level 6. Install this release on them.",
-  ],
   quorum: ["No quorum of replicas is responding", "The page shows only what a quorum confirms. It keeps trying."],
   unknown: [
     "There is no such proposal",

@@ -163,7 +163,6 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv recover/, { ...CHANGE, stopped: 3 }],
   [/\$ID/, { before: `${ALICE}; kv client grant --key-file alice.pub --read a; ID=${field("id")}` }],
   [/^kv client grant/, { before: `${ALICE}; HEX=${field("keys")}` }],
-  [/^kv client encryption/, CHANGE],
   [/^kv view (add|replace)/, { ...CHANGE, before: joining(4) }],
   [/^kv view remove/, { ...CHANGE, before: `${joining(4)}; ${added(4)}` }],
   [/^kv view set-f/, { place: "alone", before: `${joining(4, 5, 6)}; ${added(4, 5, 6)}` }],

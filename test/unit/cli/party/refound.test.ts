@@ -161,7 +161,7 @@ describe("kv party found --from-snapshot", () => {
     await oldCluster("--replicas", "7");
     await expectRefused(2, /f=2 needs 7 parties.*--faults 1/);
     expect((await refound("alice", "--faults", "1")).code).toBe(0);
-    await kv(["init", "--dir", parties.folder.in("new"), ...from(), "--without", "encryption,retention"]);
+    await kv(["init", "--dir", parties.folder.in("new"), ...from(), "--without", "retention"]);
     expect(readClusterFile(parties.of("new", "cluster.json"))).toMatchObject({ f: 2, maxClients: 500 });
   });
 
@@ -241,7 +241,7 @@ describe("kv party found --from-snapshot", () => {
 describe("kv init --from-snapshot of a cluster with a client allowlist and the malicious fault model", () => {
   beforeEach(() => oldCluster("--fault-model", "malicious", "--rotation", "7"));
 
-  const WITHOUT = ["--without", "encryption,retention"];
+  const WITHOUT = ["--without", "retention"];
 
   async function init(...options: string[]) {
     const { code, err } = await kv(["init", "--dir", parties.folder.in("new"), ...WITHOUT, ...options]);
@@ -253,9 +253,7 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
     const { file, err } = await init(...from());
     const clients = [hex(parties.client("new"))];
     expect(file).toMatchObject({ clients, faultModel: "malicious", rotation: 7, signedRequests: true });
-    expect(err).toMatch(
-      /only the new client.key has rights.*rights of 4 clients are not restored.*kv client encryption required/s,
-    );
+    expect(err).toMatch(/only the new client.key has rights.*rights of 4 clients are not restored/s);
   });
 
   test("says how many keys with a lease it leaves out, and how to restore the retention", async () => {
@@ -280,9 +278,8 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
   });
 
   test.for([
-    [[], /no longer have to encrypt.*--without encryption/],
-    [["--without", "encryption"], /history would be deleted sooner.*--without encryption,retention/],
-    [["--without", "owners"], /--without encryption/],
+    [[], /history would be deleted sooner.*--without retention/],
+    [["--without", "owners"], /--without retention/],
     [[...WITHOUT, "--mode", "cft"], /add --fault-model plain/],
   ] as const)("with %j, refuses to drop a protection, and creates nothing", async ([options, why]) => {
     const dir = parties.folder.in("new");

@@ -320,7 +320,6 @@ test("the methods of administrators refuse options that they do not have, and a 
         upgrade: 1,
         limitClients: 1,
         limitHistory: 1,
-        requireEncryption: 1,
         moveLeader: 1,
         name: 2,
       },
@@ -333,7 +332,6 @@ test("the methods of administrators refuse options that they do not have, and a 
       await expect(call).rejects.toThrow(`${name}() has no option "expires"`);
     }
   }
-  await expect(administration.requireEncryption(undefined as never)).rejects.toThrow("expects true or false");
 });
 
 test("an undefined ifRevision does not make a deletion unconditional", async () => {
