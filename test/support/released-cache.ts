@@ -36,6 +36,8 @@ export const RELEASE = {
 } as const;
 export type Release = (typeof RELEASE)[keyof typeof RELEASE];
 export const RELEASES: readonly Release[] = Object.values(RELEASE);
+/** The only release whose clients and replicas work with today's. */
+export const LAST_RELEASE: Release = RELEASE.v0_8_0_level11;
 
 const VERSIONS: Readonly<Record<Release, string>> = {
   [RELEASE.v0_1_0_level0]: "0.1.0",
@@ -124,7 +126,7 @@ export async function cacheRelease(release: Release): Promise<void> {
 }
 
 /** Call `cacheRelease` first. */
-export function releasedPrograms(release: Release = RELEASE.v0_1_0_level0): ReleasedPrograms {
+export function releasedPrograms(release: Release): ReleasedPrograms {
   const program = (path: string): URL => pathToFileURL(join(CACHE, release, "dist", path));
   return { kv: program("cli/main.js"), server: program("server/main.js"), sdk: program("client/index.js") };
 }

@@ -3,7 +3,14 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { cacheRelease, RELEASES, type Release, releasedPrograms, whyUnavailable } from "./released-cache.ts";
 
-export { RELEASE, RELEASES, type Release, type ReleasedPrograms, releasedPrograms } from "./released-cache.ts";
+export {
+  LAST_RELEASE,
+  RELEASE,
+  RELEASES,
+  type Release,
+  type ReleasedPrograms,
+  releasedPrograms,
+} from "./released-cache.ts";
 
 /** Why tests with old releases are skipped. */
 export const MISSING: string | null = RELEASES.map(whyUnavailable).find((reason) => reason !== null) ?? null;

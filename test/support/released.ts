@@ -5,7 +5,7 @@ import type { Mode } from "../../protocol/ordering/view.ts";
 import { bundled } from "./bundled.ts";
 import { TestCluster, temporaryFolder } from "./cluster.ts";
 import { Program, run } from "./programs.ts";
-import type { ReleasedPrograms } from "./released-cache.ts";
+import { LAST_RELEASE, type ReleasedPrograms, releasedPrograms } from "./released-cache.ts";
 
 export { releasedPrograms } from "./released-package.ts";
 
@@ -42,12 +42,12 @@ export interface ClientReport {
   readonly lost: readonly string[];
 }
 
-/** A program with the released SDK, which writes and reads until `stop`. */
+/** A program with the SDK of the last release, which writes and reads until `stop`. */
 export class ReleasedClient {
   readonly #program: Program;
 
-  constructor(released: ReleasedPrograms, cluster: Pick<TestCluster, "clusterPath">, prefix = "released") {
-    this.#program = new Program(CLIENT, [released.sdk.href, cluster.clusterPath, prefix]);
+  constructor(cluster: Pick<TestCluster, "clusterPath">, prefix = "released") {
+    this.#program = new Program(CLIENT, [releasedPrograms(LAST_RELEASE).sdk.href, cluster.clusterPath, prefix]);
   }
 
   async stop(): Promise<ClientReport> {

@@ -8,12 +8,11 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { Transport } from "../../../client/base/ports.ts";
 import * as today from "../../../client/index.ts";
-import { webSockets, wsTransport } from "../../../client/transports/transport-ws.ts";
+import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { bundled } from "../../support/bundled.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { MISSING, RELEASE, RELEASES, type Release, releasedSdk, SKIPPED } from "../../support/released-package.ts";
-import { SOAK } from "../../support/soak.ts";
+import { LAST_RELEASE, MISSING, type Release, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
 const LEADER = 0;
@@ -57,9 +56,7 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   expect((await cluster.kv(["client", "limit", `${CLIENTS_MAX}`])).code).toBe(0);
   cluster.server(LEADER).signal("SIGUSR2");
   const other = await cluster.connect({ identity: today.newIdentity() });
-  const { transport, cut, reconnect } = interruptibleNetwork(
-    release === RELEASE.v0_1_0_level0 ? webSockets("ws") : wsTransport,
-  );
+  const { transport, cut, reconnect } = interruptibleNetwork(wsTransport);
   const victim = await sdk.connect({ cluster: join(cluster.directory, "cluster.json"), transport, timeoutMs: 60_000 });
   await eventually(() => victim.replicas().every(({ connected }) => connected));
   cut();
@@ -76,9 +73,9 @@ async function withLyingLeader(release: Release | null): Promise<void> {
 test("the SDK does not resend an executed put whose replies were withheld until its session expired", () =>
   withLyingLeader(null));
 
-test.skipIf(MISSING).each(SOAK ? RELEASES : RELEASES.slice(-1))(
-  `the SDK of release %s does not resend an executed put whose replies were withheld until its session expired${SKIPPED}`,
-  withLyingLeader,
+test.skipIf(MISSING)(
+  `the SDK of the last release does not resend an executed put whose replies were withheld until its session expired${SKIPPED}`,
+  () => withLyingLeader(LAST_RELEASE),
 );
 
 test("the SDK resends a put in a session that expired while idle, and the put is executed once", async () => {

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASES } from "../../support/released-package.ts";
+import { LAST_RELEASE, MISSING } from "../../support/released-package.ts";
 import { kv } from "../../unit/cli/streams.ts";
 
 const TIMEOUT_MS = 300_000;
@@ -73,9 +73,9 @@ test(
     expect(await run("get", "alice/a", "--revision", "1", "-o", "raw")).toBe("1");
     await run("put", "alice/leased", "x", "--lease", (await run("lease", "grant", "600", "-o", "raw")).trim());
     expect((await kv(["--cluster", cluster.clusterPath, "put", "bob/a", "1"])).err).toContain("NOT_PERMITTED");
-    for (const release of MISSING ? [] : RELEASES) {
-      const program = releasedPrograms(release).kv;
-      const put = await cluster.kv(["put", `alice/${release}`, "v", "--timeout", "60s"], { program });
+    if (!MISSING) {
+      const program = releasedPrograms(LAST_RELEASE).kv;
+      const put = await cluster.kv(["put", "alice/released", "v", "--timeout", "60s"], { program });
       expect(put, put.stderr).toMatchObject({ code: 0 });
       expect((await cluster.kv(["get", "alice/a", "--timeout", "60s"], { program })).stdout).toContain("2");
     }

@@ -12,8 +12,8 @@ import { ENV, GuideReader } from "../../support/guide-reader.ts";
 import { Load } from "../../support/load.ts";
 import { canChangeUser, Party } from "../../support/parties.ts";
 import { freeBasePort } from "../../support/ports.ts";
-import { ReleasedClient, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASES } from "../../support/released-package.ts";
+import { ReleasedClient } from "../../support/released.ts";
+import { MISSING } from "../../support/released-package.ts";
 import { SOAK } from "../../support/soak.ts";
 
 const NAMES = ["alice", "bob", "carol", "dave", "erin", "offline"] as const;
@@ -88,9 +88,7 @@ test.skipIf(process.platform !== "linux")(
       putTimeoutMs: 60_000,
     });
     const clusterPath = join(bob.home, "q/cluster.json");
-    const released = (SOAK && MISSING === null ? RELEASES : []).map(
-      (release) => new ReleasedClient(releasedPrograms(release), { clusterPath }, `bob/${release}`),
-    );
+    const released = SOAK && !MISSING ? new ReleasedClient({ clusterPath }, "bob/released") : null;
     await reader.through("kv proposal approve GRANT_ID");
     carol.send("q/admin.key", [offline], 0o600);
     carol.send("q/cluster.json", [offline, erin]);
@@ -101,8 +99,6 @@ test.skipIf(process.platform !== "linux")(
     carol.send("p.json", [offline]);
     await reader.through("kv sign");
     offline.send("p.json", [carol]);
-    // Released clients cannot follow a join by proposal.
-    for (const client of released) expect(await client.stop()).toMatchObject({ errors: [], lost: [] });
     await load.progress(5);
     await reader.through("kv proposal import");
     expect(await reader.servers.get("dave")?.exited).toEqual({ code: 0, signal: null });
@@ -111,6 +107,7 @@ test.skipIf(process.platform !== "linux")(
     await reader.through("kv snapshot verify");
     await load.progress(5);
     await load.stop();
+    if (released) expect(await released.stop()).toMatchObject({ errors: [], lost: [] });
     await load.verify(kv);
     expectNoSharedSecrets([alice, bob, carol, dave, erin, offline]);
 

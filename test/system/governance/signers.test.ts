@@ -10,7 +10,7 @@ import { TestCluster } from "../../support/cluster.ts";
 import { HAS_SIGNERS, KeyHolder } from "../../support/key-holder.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, isRunning, Program, run } from "../../support/programs.ts";
-import { MISSING, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, MISSING, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
 
 const KEY = "--admin-key ~/quorate-admin.pub";
 const init = (name: string, port = 7_000): string =>
@@ -38,7 +38,7 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
       const agent = (): Promise<KeyHolder> => new KeyHolder().useAgent();
       const [alice, bob, carol, dave] = [new KeyHolder(), await agent(), new KeyHolder().useToken(), await agent()];
       const released = async (line: string) => {
-        const { code, stdout, stderr } = await run(releasedPrograms("66f96db2").kv, `${line} -o json`.split(" "), {
+        const { code, stdout, stderr } = await run(releasedPrograms(LAST_RELEASE).kv, `${line} -o json`.split(" "), {
           env: alice.env,
           cwd: alice.home,
         });
@@ -52,8 +52,8 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
         expect(holder.sh("ls q")).toMatch(/^admin.pub\n/);
       }
       const files = made.map(({ partyFile }) => partyFile).join(" ");
-      // Alice's file is from the release that knows level 9.
-      const found = `party found ${files} --no-quota --level 9`;
+      // Alice's file is from the release that knows level 11.
+      const found = `party found ${files} --no-quota --level 11`;
       const { fingerprint } = await alice.json(`${found} --dir ~/q`);
       expect((await bob.kv(`${found} --dir ~/q --clients none`)).err).toContain("cannot connect");
       for (const holder of [bob, carol, dave])

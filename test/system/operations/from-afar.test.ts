@@ -12,7 +12,7 @@ import { eventually } from "../../support/eventually.ts";
 import { prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING } from "../../support/released-package.ts";
+import { MISSING, RELEASE } from "../../support/released-package.ts";
 
 const NO_OWN_ADDRESS = `
 import { syncBuiltinESMExports } from "node:module";
@@ -73,7 +73,7 @@ test.skipIf(MISSING !== null)(
   `with an old release's node.yaml, /status is closed to remote requests until admin.access opens it${MISSING ? ` (skipped: ${MISSING})` : ""}`,
   async () => {
     const basePort = await freeBasePort(1);
-    const cluster = await clusterMadeBy(releasedPrograms(), {
+    const cluster = await clusterMadeBy(releasedPrograms(RELEASE.v0_1_0_level0), {
       mode: "cft",
       replicas: 1,
       basePort,

@@ -16,7 +16,7 @@ import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.ts";
 
 /** The cluster file names 127.0.0.1. */
 const HIDDEN = { QUORATE_LISTEN_ADMIN_HOST: "127.0.0.2" };
@@ -77,9 +77,9 @@ test.skipIf(!PROXY_WORKS)(
 );
 
 test.skipIf(MISSING !== null || !PROXY_WORKS)(
-  `kv status and kv snapshot save, of an old and of the current release, work on a mixed-version cluster${SKIPPED}`,
+  `kv status and kv snapshot save, of the last and of the current release, work on a mixed-version cluster${SKIPPED}`,
   async () => {
-    const released = releasedPrograms(RELEASE.v0_1_0_level5);
+    const released = releasedPrograms(LAST_RELEASE);
     const sizes = { mode: "bft", replicas: 4, basePort: await freeBasePort(4), checkpointPeriod: 1_000 } as const;
     const cluster = await clusterMadeBy(released, sizes);
     const starts = [{ program: released.server }, { program: released.server }, {}, { env: HIDDEN }];
@@ -88,7 +88,7 @@ test.skipIf(MISSING !== null || !PROXY_WORKS)(
 
     expect(await output(cluster, ["status"])).toContain("reachable=4");
     await output(cluster, ["snapshot", "save", join(cluster.folder, "new.qsnap")]);
-    expect(await output(cluster, ["status"], released.kv)).toContain("reachable=3");
+    expect(await output(cluster, ["status"], released.kv)).toContain("reachable=4");
     await output(cluster, ["snapshot", "save", join(cluster.folder, "old.qsnap")], released.kv);
     // An old replica would count an unknown frame as a fault.
     expect((await cluster.faults(0)).filter(({ source }) => source === "gateway")).toEqual([]);

@@ -12,7 +12,7 @@ import { freeBasePort } from "../../support/ports.ts";
 import { compiled, type Ended, Program } from "../../support/programs.ts";
 import { randomBytes } from "../../support/random.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.ts";
 import { SOAK } from "../../support/soak.ts";
 
 const LONG = { timeout: 600_000 };
@@ -233,11 +233,11 @@ if (SOAK)
     expect(await kv("audit", "log", own("archive"), "--key", "a")).toMatchObject([{ value: "1" }, { value: "2" }]);
   });
 
-test.skipIf(MISSING !== null).each(SOAK ? RELEASES : RELEASES.slice(0, 1))(
-  `kv audit follow archives the history of a replica of release %s across its upgrade${SKIPPED}`,
+test.skipIf(MISSING !== null)(
+  `kv audit follow archives the history of a replica of the last release across its upgrade${SKIPPED}`,
   LONG,
-  async (release) => {
-    const released = releasedPrograms(release);
+  async () => {
+    const released = releasedPrograms(LAST_RELEASE);
     const basePort = await freeBasePort(1);
     const cluster = await clusterMadeBy(released, { mode: "bft", replicas: 1, basePort, checkpointPeriod: 1_000 });
     const kv = commands(cluster);

@@ -14,10 +14,7 @@ import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
-import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
-import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
 import { SOAK } from "../../support/soak.ts";
 
 const TIMEOUT = { timeout: 600_000 };
@@ -158,28 +155,3 @@ if (SOAK)
       });
     },
   );
-
-test.skipIf(MISSING)(
-  `a replica of an older release rejects receipt requests with a clear error, and writes nothing${SKIPPED}`,
-  TIMEOUT,
-  async () => {
-    const released = releasedPrograms(RELEASE.v0_1_0_level5);
-    const cluster = await clusterMadeBy(released, {
-      mode: "bft",
-      replicas: 1,
-      basePort: await freeBasePort(1),
-      checkpointPeriod: 1_000,
-    });
-    await cluster.startOne(0, { program: released.server });
-    const { file, kv } = outsiderOf(cluster);
-    expect(await kv(["put", "a", "1"])).toMatchObject({ code: 0 });
-    for (const args of [
-      ["receipt", "a"],
-      ["receipt", "a", "--revision", "1"],
-      ["put", "a", "2", "--receipt", file("r")],
-    ]) {
-      expect(await kv(args)).toMatchObject({ code: 4, stdout: "", stderr: expect.stringContaining("below level 6") });
-    }
-    expect((await kv(["get", "a"])).stdout).toBe("1\n");
-  },
-);

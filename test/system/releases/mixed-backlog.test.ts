@@ -10,9 +10,8 @@ import { PATIENT_MS } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled } from "../../support/programs.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.ts";
 
-const LAST_RELEASE = RELEASES.at(-1) as Release;
 const TIMEOUT_MS = 300_000;
 
 /** Few and small enough to be assured, so that replicas admit them at any speed (protocol section 8, "Admission"). */

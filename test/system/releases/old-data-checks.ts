@@ -5,8 +5,6 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { TestCluster } from "../../support/cluster.ts";
-import { run } from "../../support/programs.ts";
-import { releasedPrograms } from "../../support/released.ts";
 import { RELEASE } from "../../support/released-cache.ts";
 import type { Release } from "../../support/released-package.ts";
 import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
@@ -70,33 +68,25 @@ async function checkProofs(cluster: TestCluster): Promise<void> {
   expect(await printed(cluster, "audit", "log", archive, "--key", "alice/today")).toContain("p0/alice");
 }
 
-/** Salvage recovers all data, and the old release accepts only a proven snapshot. */
-async function checkSalvage(cluster: TestCluster, release: Release): Promise<void> {
+/** Salvage recovers all data. */
+async function checkSalvage(cluster: TestCluster): Promise<void> {
   const file = (name: string): string => join(cluster.directory, name);
   const named = ["--cluster", file("cluster.json")];
-  const released = releasedPrograms(release).kv;
   const current = await kv(["snapshot", "verify", file("backup.qsnap"), ...named, "--current"]);
   expect(current).toMatchObject({ code: 0, err: "" });
 
   await salvaged(file("replica-2/node.yaml"), file("unproven.qsnap"));
   const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(({ writerName: _, ...entry }) => entry);
   expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(entries);
-  // Later releases know unproven files.
-  if (release === RELEASE.v0_1_0_level0 || release === RELEASE.v0_1_0_level5) {
-    const refusal = { code: 2, stderr: expect.stringContaining("unknown kind 9") };
-    expect(await run(released, ["snapshot", "verify", file("unproven.qsnap"), ...named])).toMatchObject(refusal);
-    const init = ["init", "--dir", file("new"), "--from-snapshot", file("unproven.qsnap")];
-    expect(await run(released, init)).toMatchObject(refusal);
-  }
 
   if (cluster.file.mode === "cft") return;
   const proven = await salvaged(file("replica-2/node.yaml"), file("proven.qsnap"), "--base", file("backup.qsnap"));
   expect(proven).toMatchObject({ standing: "current" });
-  expect(await run(released, ["snapshot", "verify", file("proven.qsnap"), ...named])).toMatchObject({ code: 0 });
+  expect(await kv(["snapshot", "verify", file("proven.qsnap"), ...named])).toMatchObject({ code: 0 });
 }
 
 export async function checkOldData(cluster: TestCluster, release: Release): Promise<void> {
-  await checkSalvage(cluster, release);
+  await checkSalvage(cluster);
   const file = (name: string): string => join(cluster.directory, name);
   const hasParties = hasPendingProposal(cluster);
   const date = SOON_AFTER_THE_STOP[release];

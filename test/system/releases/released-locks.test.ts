@@ -3,11 +3,11 @@
 import { expect, onTestFinished, test } from "vitest";
 import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { MISSING, RELEASE, releasedSdk, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 test.skipIf(MISSING)(`the locks of the last release's SDK and of this one exclude each other${SKIPPED}`, async () => {
   const cluster = await TestCluster.start(ANY_SIZE);
-  const old = await releasedSdk(RELEASE.v0_8_0_level11).connect({ cluster: cluster.clusterPath });
+  const old = await releasedSdk(LAST_RELEASE).connect({ cluster: cluster.clusterPath });
   onTestFinished(() => old.close());
   const kv = await cluster.connect();
   for (const [first, second] of [

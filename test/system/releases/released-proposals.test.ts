@@ -1,5 +1,5 @@
 // Tier: external, soak only
-/** The proposals and `--sign-only` files that a released `kv` writes are standard. The first release has neither. */
+/** The proposals and `--sign-only` files that the last release's `kv` writes are standard. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -8,74 +8,69 @@ import type { ProposalInfo } from "../../../client/index.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.ts";
 
-/** Each command comes with the level of the first release that has it. CLIENT stands for a client's id. */
-type Commands = readonly (readonly [since: number, command: string])[];
+/** CLIENT stands for a client's id. */
+type Commands = readonly string[];
 
-const AT_LEVEL_4: Commands = [
-  [6, "view upgrade --yes"],
-  [5, "client revoke CLIENT"],
-];
+const AT_LEVEL_4: Commands = ["view upgrade --yes", "client revoke CLIENT"];
 const SINGLE: Commands = [
-  [5, "client grant --key-file app.pub --read b --write a"],
-  [5, "client revoke CLIENT"],
-  [5, "client limit 500"],
-  [5, "retention set --seconds 86400 --changes 200000 --bytes 268435456"],
-  [6, "view add new/join.json --yes"],
-  [6, "view replace 1 new/join.json --yes"],
-  [5, "view rotate-key replica-2/rotate.json --yes"],
-  [5, "view set-f 0 --yes"],
-  [5, "view set-address 1 --host 127.0.0.2 --yes"],
-  [5, "view set-administrators admin.key --threshold 1 --yes"],
-  [6, "leader move 1"],
+  "client grant --key-file app.pub --read b --write a",
+  "client revoke CLIENT",
+  "client limit 500",
+  "retention set --seconds 86400 --changes 200000 --bytes 268435456",
+  "view add new/join.json --yes",
+  "view replace 1 new/join.json --yes",
+  "view rotate-key replica-2/rotate.json --yes",
+  "view set-f 0 --yes",
+  "view set-address 1 --host 127.0.0.2 --yes",
+  "view set-administrators admin.key --threshold 1 --yes",
+  "leader move 1",
 ];
 const WITH_READY: Commands = [
-  [6, "view add new/join.json --yes --admin-key admin.key dave.key"],
-  [6, "view replace 1 new/join.json --yes"],
+  "view add new/join.json --yes --admin-key admin.key dave.key",
+  "view replace 1 new/join.json --yes",
 ];
-const WITH_FIVE_MEMBERS: Commands = [[5, "view remove 1 --yes"]];
+const WITH_FIVE_MEMBERS: Commands = ["view remove 1 --yes"];
 /** These have other steps at level 6 than above it. */
 const OF_PARTIES: Commands = [
-  [6, "client grant --key-file app.pub --read a --name dave/shop"],
-  [6, "party add erin/erin.party.json"],
-  [6, "party add erin/erin.party.json --clients none"],
-  [6, "party replace dave erin/erin.party.json --clients all"],
-  [6, "party remove dave"],
-  [6, "party replace dave dave/dave.party.json"],
+  "client grant --key-file app.pub --read a --name dave/shop",
+  "party add erin/erin.party.json",
+  "party add erin/erin.party.json --clients none",
+  "party replace dave erin/erin.party.json --clients all",
+  "party remove dave",
+  "party replace dave dave/dave.party.json",
 ];
 const PROPOSED: Commands = [
-  [6, "name set 0=alice/a"],
-  [6, "name set 0=alice/a 1=bob/b"],
-  [6, "view add new/join.json --name erin"],
-  [6, "view replace 1 new/join.json --name bob"],
-  [6, "view set-administrators admin.key new.key --name alice dave"],
-  [7, "put a 1"],
-  [7, "put a 2 --no-compare"],
-  [7, "txn"],
-  [7, "delete a"],
-  [7, "delete --prefix a"],
-  [7, "compact 1"],
-  [7, "rule set names/ owned --shared"],
-  [7, "rule delete names/"],
-  [7, "rule quota * 1GiB"],
-  [7, "rule quota alice none"],
-  [8, "party replace dave erin/erin.party.json --successor erin"],
-  [8, "party remove dave --successor alice"],
-  [8, "party successor dave alice"],
-  [8, "party successor dave --none"],
-  [8, "client revoke dave"],
+  "name set 0=alice/a",
+  "name set 0=alice/a 1=bob/b",
+  "view add new/join.json --name erin",
+  "view replace 1 new/join.json --name bob",
+  "view set-administrators admin.key new.key --name alice dave",
+  "put a 1",
+  "put a 2 --no-compare",
+  "txn",
+  "delete a",
+  "delete --prefix a",
+  "compact 1",
+  "rule set names/ owned --shared",
+  "rule delete names/",
+  "rule quota * 1GiB",
+  "rule quota alice none",
+  "party replace dave erin/erin.party.json --successor erin",
+  "party remove dave --successor alice",
+  "party successor dave alice",
+  "party successor dave --none",
+  "client revoke dave",
 ];
 const TXN = "if a value = 0\nput b 1\nput .quorate/offer/a alice\ndelete c\ndelete --prefix d\n";
 const BOTH_KEYS = "--yes --admin-key admin.key dave.key";
 
-const LEVELS = [5, 6, 7, 8, 9, 10, 10, 10, 11];
-
-test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ release, level: LEVELS[at] as number })))(
-  `the proposals and --sign-only files of release $release are standard${SKIPPED}`,
+test.skipIf(MISSING !== null)(
+  `the proposals and --sign-only files of the last release are standard${SKIPPED}`,
   { timeout: 600_000 },
-  async ({ release, level }) => {
-    const released = releasedPrograms(release);
+  async () => {
+    const released = releasedPrograms(LAST_RELEASE);
     const basePort = await freeBasePort(5);
     const cluster = await clusterMadeBy(released, {
       mode: "bft",
@@ -102,8 +97,7 @@ test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ rele
       return JSON.parse(keys).id;
     };
     const [app, spare] = [await addClient("app"), await addClient("spare")];
-    const offered = (all: Commands) =>
-      all.flatMap(([since, command]) => (since <= level ? [command.replace("CLIENT", app)] : []));
+    const offered = (all: Commands) => all.map((command) => command.replace("CLIENT", app));
     let files = 0;
     const checkFiles = async (all: Commands, shown = ""): Promise<void> => {
       for (const command of offered(all)) {
@@ -114,7 +108,6 @@ test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ rele
       }
     };
     const checkProposals = async (all: Commands): Promise<void> => {
-      if (level === 5) return;
       const commands = new Map<string, string>();
       for (const command of offered(all)) {
         const force = /^(view (?!upgrade)|party (add|re))/.test(command) ? " --force" : "";
@@ -135,15 +128,13 @@ test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ rele
     await checkFiles(AT_LEVEL_4);
     await checkProposals(AT_LEVEL_4);
 
-    if (level > 5) {
-      await kv(`view upgrade --to 6 ${BOTH_KEYS}`);
-      await kv(
-        `name set 0=alice 1=bob 2=carol 3=dave admin.key=alice dave.key=dave ${app}=dave ${spare}=dave ${BOTH_KEYS}`,
-      );
-      for (const name of ["erin", "dave"])
-        await kv(`party init ${name} --join --host 127.0.0.1 --dir ${name} --base-port ${basePort + 40}`);
-    }
-    if (level > 6) await checkProposals([...OF_PARTIES, [7, "view upgrade --to 7"]]);
+    await kv(`view upgrade --to 6 ${BOTH_KEYS}`);
+    await kv(
+      `name set 0=alice 1=bob 2=carol 3=dave admin.key=alice dave.key=dave ${app}=dave ${spare}=dave ${BOTH_KEYS}`,
+    );
+    for (const name of ["erin", "dave"])
+      await kv(`party init ${name} --join --host 127.0.0.1 --dir ${name} --base-port ${basePort + 40}`);
+    await checkProposals([...OF_PARTIES, "view upgrade --to 7"]);
 
     await kv(`view upgrade ${BOTH_KEYS}`);
     await checkFiles(SINGLE);
@@ -156,6 +147,6 @@ test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ rele
     await checkFiles(WITH_READY, "at instance");
     await kv(`view add new/join.json ${BOTH_KEYS}`);
     await checkFiles(WITH_FIVE_MEMBERS);
-    await checkProposals([...WITH_FIVE_MEMBERS, [6, "party remove dave"]]);
+    await checkProposals([...WITH_FIVE_MEMBERS, "party remove dave"]);
   },
 );

@@ -10,24 +10,15 @@ import { Load } from "../../support/load.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
-import { variants } from "../../support/soak.ts";
+import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.ts";
 
 const NAMES = ["alice", "bob", "carol", "dave"] as const;
 
-test.skipIf(MISSING !== null).for(
-  variants(
-    [{ release: RELEASE.v0_1_0_level5, level: 5 }],
-    [
-      { release: RELEASE.v0_1_0_level0, level: 0 },
-      { release: RELEASE.v0_4_0, level: 8 },
-    ],
-  ),
-)(
-  `three of four administrators upgrade a cluster of release $release from protocol level $level by approving a proposal${SKIPPED}`,
+test.skipIf(MISSING !== null)(
+  `three of four administrators upgrade a cluster of the last release by approving a proposal${SKIPPED}`,
   { timeout: 600_000 },
-  async ({ release, level }) => {
-    const released = releasedPrograms(release);
+  async () => {
+    const released = releasedPrograms(LAST_RELEASE);
     const basePort = await freeBasePort(4);
     const cluster = await clusterMadeBy(released, {
       mode: "bft",
@@ -58,16 +49,13 @@ test.skipIf(MISSING !== null).for(
     }
     await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: released.server })));
     const first = ["--admin-key", join(cluster.directory, "admin.key")];
-    const early = await kv("alice", ["view", "upgrade", "--propose", "--yes", ...first]);
-    expect(early.code, "released replicas keep no proposals").not.toBe(0);
-    expect(early.stderr).toMatch(/release/);
 
     await cluster.killAll("SIGTERM");
     await cluster.startAll();
     await succeeds("alice", ["view", "set-administrators", ...publicFiles, "--threshold", "3", "--yes", ...first]);
     const client = await cluster.connect({ timeoutMs: 60_000 });
-    expect(await client.level()).toBe(level);
-    const old = new ReleasedClient(released, cluster);
+    expect(await client.level()).toBe(11);
+    const old = new ReleasedClient(cluster);
     const load = new Load({ connections: [client], writers: 2, pauseMs: 250, putTimeoutMs: 60_000 });
     const approved = async (args: readonly string[]): Promise<void> => {
       const { id } = JSON.parse(await succeeds("alice", [...args, "--propose", "--yes", "-o", "json"])) as {

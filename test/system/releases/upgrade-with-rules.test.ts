@@ -4,8 +4,6 @@ import { expect, onTestFinished, test } from "vitest";
 import { connect, connectGovernance, op } from "../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { eventually } from "../../support/eventually.ts";
-import { Load } from "../../support/load.ts";
-import { releasedPrograms } from "../../support/released.ts";
 import { SAMPLES } from "../../support/released-cache.ts";
 import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
 import { variants } from "../../support/soak.ts";
@@ -16,9 +14,7 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
   { timeout: 600_000 },
   async (mode) => {
     const cluster = await storedCluster(RELEASE.v0_3_0, mode);
-    await Promise.all(
-      cluster.ids.map((id) => cluster.startOne(id, { program: releasedPrograms(RELEASE.v0_3_0).server })),
-    );
+    await cluster.startAll();
     const files = (party: number, key: string) => ({
       cluster: cluster.clusterPath,
       identity: join(cluster.home(party), key),
@@ -51,13 +47,6 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
     const before = await ownersAndRights();
     expect(before.theft).toContain("it belongs to p1");
 
-    const load = new Load({ connections: [p0.namespace("p0/")], writers: 4, strict: true, pauseMs: 200 });
-    for (const id of cluster.ids) {
-      await load.progress(10);
-      await cluster.kill(id, "SIGTERM");
-      await cluster.startOne(id);
-      await cluster.isBack(id);
-    }
     const plan = await cluster.kv([
       "view",
       "upgrade",
@@ -72,9 +61,6 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
     );
     await agree({ type: "upgrade" });
     await eventually(async () => ((await p0.level()) === LEVEL_NEWEST ? true : null), { what: "the newest level" });
-    await load.progress(10);
-    await load.stop();
-    await load.verify(p0.namespace("p0/"));
 
     expect(await ownersAndRights()).toEqual(before);
     await expect(p2.put("p2/new", "1")).rejects.toMatchObject({ code: "HISTORY_FULL" });

@@ -1,6 +1,6 @@
 // Tier: external
 /**
- * The built SDK uses the `ws` of Bun 1.3, as that of the level-0 release did. Node.js emulates Bun, with a `ws` that
+ * The built SDK uses the `ws` of Bun 1.3. Node.js emulates Bun, with a `ws` that
  * has no event "upgrade".
  */
 import { createRequire } from "node:module";

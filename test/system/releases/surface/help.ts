@@ -17,7 +17,7 @@ export function sectionOf(text: string, heading: string): string[] {
     .filter((entry) => entry !== "");
 }
 
-/** Older releases and subcommands list their commands under "Commands"; `kv --help` has a heading for each group. */
+/** Subcommands list their commands under "Commands"; `kv --help` has a heading for each group. */
 function commandsOf(text: string): string[] {
   const groups = buildProgram(testIo(), () => {}).commands.map((command) => command.helpGroup().replace(/:$/, ""));
   const entries = ["Commands", ...new Set(groups)].flatMap((heading) => sectionOf(text, heading));

@@ -1,7 +1,0 @@
-// Tier: external, soak only
-
-import { RELEASE } from "../../support/released-cache.ts";
-import { variants } from "../../support/soak.ts";
-import { testRollingUpgrade } from "./rolling-upgrade.ts";
-
-testRollingUpgrade(RELEASE.v0_1_0_level5, 5, variants(["cft"], ["bft"]));

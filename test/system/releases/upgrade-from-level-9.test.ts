@@ -1,7 +1,0 @@
-// Tier: external
-
-import { RELEASE } from "../../support/released-cache.ts";
-import { variants } from "../../support/soak.ts";
-import { testRollingUpgrade } from "./rolling-upgrade.ts";
-
-testRollingUpgrade(RELEASE.v0_5_0, 9, variants(["bft"], ["cft"]));
