@@ -108,7 +108,8 @@ async function bundle(entryPoints: string[], options: BuildOptions): Promise<Bun
     logLevel: "warning",
     // `ws` would read this variable before it uses `bufferutil`, which needs a permission in Deno.
     define: { QUORATE_BUILD, "process.env.WS_NO_BUFFER_UTIL": "false" },
-    alias: { bufferutil: "./build/word-mask.ts" },
+    // The main file of `jsonc-parser` is UMD, whose imports a bundler cannot follow.
+    alias: { bufferutil: "./build/word-mask.ts", "jsonc-parser": "jsonc-parser/lib/esm/main.js" },
     ...options,
     metafile: true,
   });

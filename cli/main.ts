@@ -10,7 +10,6 @@ import { addSources } from "../platform/stack-sources.ts";
 import { systemCause } from "../platform/system-cause.ts";
 import { completeStdoutWrites } from "../platform/whole-stdout.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
-import { exactArguments } from "./input/exact-arguments.ts";
 import { isPartlyRead } from "./input/shared-input.ts";
 import { run } from "./program.ts";
 import { EXIT } from "./terminal/exit.ts";
@@ -36,7 +35,7 @@ process.stderr.on("error", () => {});
 setDefaultAutoSelectFamilyAttemptTimeout(DIAL_EACH_ADDRESS.autoSelectFamilyAttemptTimeout);
 const endLookups: () => Promise<void> = isolateLookups();
 const { stdin, stdout, stderr, env } = process;
-void run(exactArguments(process.argv.slice(2)), {
+void run(process.argv.slice(2), {
   stdin,
   sharesStdin: isPartlyRead,
   stdout,

@@ -48,7 +48,6 @@ import { verifyCommand } from "./commands/verify.ts";
 import { viewCommand } from "./commands/view.ts";
 import { watchCommand } from "./commands/watch.ts";
 import { whoamiCommand } from "./commands/whoami.ts";
-import { refuseLostBytes } from "./input/exact-arguments.ts";
 import {
   addGlobalOptions,
   chooseCluster,
@@ -57,6 +56,7 @@ import {
   takeEnvironment,
   takeFileContents,
 } from "./input/globals.ts";
+import { refuseLostBytes } from "./input/key-arguments.ts";
 import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
@@ -174,8 +174,9 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
     checkPaths(command);
     verbatim = program.opts().output === "json" || VERBATIM_COMMANDS.includes(command.name());
     setSecure(program.opts().secure === true);
-    refuseLostBytes(command);
-    refuseScriptMistakes(command, (program as Command & { rawArgs: string[] }).rawArgs);
+    const { rawArgs } = program as Command & { rawArgs: string[] };
+    refuseLostBytes(rawArgs);
+    refuseScriptMistakes(command, rawArgs);
     const isJson = program.opts().output === "json" || JSON_COMMANDS.includes(command.name());
     escapesJson = isJson && program.opts().utf8 !== true;
     streams.endWithStdout?.(onlyPrints(command));

@@ -34,7 +34,8 @@ const DIGITS = "\u0000digits";
 const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|(?<![\w.+-])-?[1-9]\d{15,}(?![\w.])/g;
 
 function parsed(text: string): object {
-  const { repeated } = jsonFaults(text);
+  const { syntax, repeated } = jsonFaults(text);
+  if (syntax !== null) throw notJson();
   if (repeated !== null) throw new EtcdError(status.INVALID_ARGUMENT, `duplicate field ${JSON.stringify(repeated)}`);
   let inText = false;
   const exact = !/\d{16}/.test(text)

@@ -12,10 +12,10 @@ import {
 import { hex } from "../../protocol/base/bytes.ts";
 import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { withRepaired } from "../../protocol/proofs/mailed.ts";
 import type { Note } from "../../protocol/proofs/note.ts";
 import { parseReceipt } from "../../protocol/proofs/receipt.ts";
 import { isRefusal } from "../../protocol/proofs/refusal.ts";
+import { withSavedText } from "../../protocol/proofs/saved-text.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { openNote } from "../../protocol/proofs/verify.ts";
 import type { Globals } from "../input/globals.ts";
@@ -92,7 +92,7 @@ async function readReceipt(io: Io, archive: Archive, file: string): Promise<Judg
   const { genesis } = clusterOf(crypto, tail.clusterFile);
   const saved = await contentOf(io, file);
   try {
-    const { note, current } = withRepaired(saved, (text) => {
+    const { note, current } = withSavedText(saved, (text) => {
       const parts = parseReceipt(text);
       const opened = openNote({ crypto, genesis, chain: viewsOf(archive) }, parts);
       // Only the signed note is verified below, so check that the receipt's values match it.

@@ -9,15 +9,14 @@ import { bytesOf, EMPTY, fromHex, hex, latin1 } from "../../protocol/base/bytes.
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
-import { compressedText } from "../../protocol/config/compression.ts";
-import { fileText } from "../../protocol/config/file-text.ts";
+import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
 import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { withKv } from "../cluster/session.ts";
-import { bytesOption } from "../input/exact-arguments.ts";
 import { helpTail } from "../input/globals.ts";
+import { bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readInput } from "../input/piped-files.ts";
@@ -362,9 +361,8 @@ function keysText(file: string): string {
   } catch (error) {
     throw usageError(`--key-file ${file} cannot be read ${systemCause(error)}`);
   }
-  const compressed = compressedText(bytes);
-  if (compressed !== null) throw usageError(`--key-file ${file} ${compressed}`);
-  const text = fileText(bytes).trim();
+  const text = exactFileText(bytes)?.trim();
+  if (text === undefined) throw usageError(`--key-file ${file} ${NOT_TEXT}`);
   if (!text.startsWith("{") || jsonExcess(text) !== null) return text;
   try {
     const { keys } = JSON.parse(text) as { keys?: unknown };

@@ -3,7 +3,7 @@
 import { Command, Option } from "commander";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
-import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
+import { EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
@@ -16,10 +16,10 @@ import type { EtcdCopy } from "../import/from-etcd.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
 import type { Source } from "../import/sources.ts";
-import { argumentBytes, bytesOption } from "../input/exact-arguments.ts";
 import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
+import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { parseTtl } from "../terminal/duration.ts";
@@ -268,7 +268,7 @@ async function openInput(
     });
   }
   const { openConfig } = await import("../import/config-files.ts");
-  return await openConfig(io, file, { format, prefix: argumentBytes(prefix ?? "") });
+  return await openConfig(io, file, { format, prefix: utf8(prefix ?? "") });
 }
 
 /** @throws CommandExit (usage) */
@@ -283,7 +283,7 @@ async function etcdCopy(
   const { EtcdClient } = await loadEtcd();
   const timeoutMs = globals.timeout ?? IMPORT_TIMEOUT_MS;
   const reaches = addresses.map((address) => ({ ...clientOptionsOf(address, options, io.env), timeoutMs }));
-  const bounds = below(argumentBytes(options.prefix ?? ""));
+  const bounds = below(utf8(options.prefix ?? ""));
   return async (kv, arrival) => {
     const endpoints = reaches.map((reach) => ({ url: reach.url, etcd: new EtcdClient(reach) }));
     try {

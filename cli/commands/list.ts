@@ -4,8 +4,8 @@ import type { Child, Consistency, Entry, KeyEntry } from "../../client/base/kv-t
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
-import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";

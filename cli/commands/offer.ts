@@ -2,8 +2,8 @@
 import { Command } from "commander";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
-import { bytesArgument } from "../input/exact-arguments.ts";
 import { helpTail } from "../input/globals.ts";
+import { bytesArgument } from "../input/key-arguments.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";

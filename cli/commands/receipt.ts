@@ -2,8 +2,8 @@
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
 import { withKv } from "../cluster/session.ts";
-import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
 import { base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";

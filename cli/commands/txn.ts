@@ -3,8 +3,7 @@ import { Command } from "commander";
 import { refusal } from "../../client/base/results.ts";
 import type { NestedTxn, Operation } from "../../client/commands/txn-types.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
-import { compressedText } from "../../protocol/config/compression.ts";
-import { exactFileText } from "../../protocol/config/file-text.ts";
+import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
@@ -102,11 +101,8 @@ ${RECEIPT_NOTE}`,
 
 /** @throws CommandExit (usage), with the location of the error */
 export function readTxn(input: Uint8Array): NestedTxn<Uint8Array> {
-  const compressed = compressedText(input);
-  if (compressed !== null) throw usageError(`the transaction ${compressed}`);
   const text = exactFileText(input);
-  if (text === null)
-    throw usageError("the transaction is not UTF-8 or UTF-16; in JSON, other bytes can be written as base64");
+  if (text === null) throw usageError(`the transaction ${NOT_TEXT}; in JSON, other bytes can be written as base64`);
   const lines = new Map<unknown, number>();
   try {
     const txn = txnFrom(text.trimStart().startsWith("{") ? jsonIn(text) : txnFromText(text, lines), lines);

@@ -15,6 +15,7 @@ import { nestedJson, nestedYaml, quotedYaml } from "./config-nested.ts";
 import { checkEnv, type EnvOptions } from "./env-hazards.ts";
 import { isLockKey } from "./lock-keys.ts";
 import { NamedKeys } from "./named-keys.ts";
+import { checkYamlSize } from "./yaml-values.ts";
 
 export interface ConfigExport extends ConfigOptions, EnvOptions {
   readonly cluster: Digest;
@@ -61,6 +62,7 @@ export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, opti
     const text = WRITERS[format](settings, options);
     // With its quotes and escapes, the file must still be small enough to import.
     if (utf8(io.escapesJson?.() ? asciiJson(text) : text).length > CONFIG_BYTES_MAX) throw new LineError(TOO_LARGE);
+    if (format === "yaml") checkYamlSize(text);
     await writeOut(io, text);
   } catch (error) {
     throw error instanceof LineError ? usageError(`${error.message} (nothing was exported)`) : error;

@@ -1,11 +1,7 @@
-/**
- * Reads the file of `kv import --format` and `kv restore --format`. Guarantees:
- * - All settings are checked before the first is written.
- * - A file is read or refused within a heap of 256 MiB.
- */
+/** Reads the file of `kv import --format` and `kv restore --format`, and checks all settings before any is written. */
 import { Readable } from "node:stream";
 import { concat, latin1, textOf } from "../../protocol/base/bytes.ts";
-import { exactFileText } from "../../protocol/config/file-text.ts";
+import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { checkedRecord, type KeyValue, LineError, part } from "../input/jsonl.ts";
 import { isStdin } from "../input/piped-files.ts";
@@ -97,8 +93,7 @@ export async function readConfig(io: Io, file: string, options: ConfigOptions): 
 /** @throws LineError */
 export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions): Config {
   const text = exactFileText(bytes);
-  if (text === null || text.includes("\0"))
-    throw new LineError("the file is not text in UTF-8 or UTF-16; save it as UTF-8");
+  if (text === null) throw new LineError(`the file ${NOT_TEXT}`);
   if (isJsonLines(text))
     throw new LineError("the file has JSON lines, as kv export writes them; use it without --format");
   const settings = new Map<string, string>();

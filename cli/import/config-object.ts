@@ -1,29 +1,49 @@
 /**
  * Reads the settings of a JSON or YAML object. Nested names are joined with a slash. Lists, null and empty objects
- * become JSON text. One parser reads both formats, and converts no scalar: `1.10`, `007` and `no` stay as written.
+ * become JSON text. No scalar is converted: `1.10`, `007` and `no` stay as written.
  */
+import { visit } from "jsonc-parser";
 import { utf8 } from "../../protocol/base/bytes.ts";
-import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
-import { jsonFaults, quoted } from "../../protocol/config/json-text.ts";
+import { jsonFaults, lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
 import { DEPTH_MAX, type Setting, TOO_DEEP } from "./config-formats.ts";
-import { type Entry, jsonText, Literal, NULL, type Value } from "./config-values.ts";
+import { type Entry, jsonText, List, Literal, NULL, type Value } from "./config-values.ts";
 import { NamedKeys } from "./named-keys.ts";
-import { NESTING_MAX } from "./yaml-pieces.ts";
-import { parseYamlValue } from "./yaml-values.ts";
 
-/** @throws LineError */
+/** `JSON.parse` would round numbers, and reorder names. @throws LineError */
 export function parseJsonValue(text: string): Value {
-  // The syntax check holds a set of names for each level.
-  if (jsonExcess(text, Number.POSITIVE_INFINITY, NESTING_MAX) !== null) throw new LineError(TOO_DEEP);
-  const { syntax } = jsonFaults(text);
+  const { syntax, repeated, repeatedAt } = jsonFaults(text);
   if (syntax !== null) {
     const advice = /(^|\s)\/[/*]|,\s*[}\]]/.test(text) ? "; JSON allows no comments or trailing commas" : "";
     throw new LineError(`not JSON (${syntax})${advice}`);
   }
-  // In valid JSON, a tab is always whitespace; YAML forbids it in some places.
-  return parseYamlValue(text.replaceAll("\t", " "));
+  if (repeated !== null)
+    throw new LineError(
+      `line ${lineAt(text, repeatedAt)}: ${quoted(repeated.slice(0, 100))} appears twice; remove one`,
+    );
+  const root = new List<Value>([]);
+  const open: (List<Value> | Entry[])[] = [];
+  let name = "";
+  const add = (value: Value): void => {
+    const parent = open.at(-1) ?? root;
+    if (parent instanceof List) parent.items.push(value);
+    else parent.push({ name, value });
+    if (value instanceof List || Array.isArray(value)) open.push(value);
+  };
+  visit(text, {
+    onObjectBegin: () => add([]),
+    onArrayBegin: () => add(new List([])),
+    onObjectEnd: () => void open.pop(),
+    onArrayEnd: () => void open.pop(),
+    onObjectProperty(property) {
+      name = property;
+    },
+    onLiteralValue(value: unknown, offset, length) {
+      add(typeof value === "string" ? value : value === null ? NULL : new Literal(text.slice(offset, offset + length)));
+    },
+  });
+  return root.items[0] ?? NULL;
 }
 
 /** `note` is called after the last setting. @throws LineError */

@@ -7,7 +7,6 @@ import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../platform/json-objects.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { compressionOf } from "../../protocol/config/compression.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import {
   checkedRecord,
@@ -68,13 +67,6 @@ const ETCD_SNAPSHOT_ADVICE =
   "(up to etcd 3.4: etcdctl instead of etcdutl; for a copy of member/snap/db add --skip-hash-check); then: etcd --data-dir restored; " +
   "and while it runs: kv import --from-etcd 127.0.0.1:2379";
 
-function compressionAdvice(begin: Uint8Array): string | null {
-  const format = compressionOf(begin);
-  if (format === null) return null;
-  const consul = ". If it is a Consul snapshot, restore it there, and import the output of: consul kv export";
-  return `this file is compressed with ${format.name}; use: ${format.unpack} FILE | kv import - (or kv restore -)${format.name === "gzip" ? consul : ""}`;
-}
-
 /**
  * Reads the first bytes, which stay in the stream of the result.
  * @throws CommandExit (usage) for a format that cannot be read
@@ -89,12 +81,9 @@ export async function peeked({ stream, bytesTotal }: ImportFile): Promise<Import
     head = Buffer.concat([head, Buffer.from(value)]);
   }
   const begin = head.subarray(0, HEAD_BYTES);
-  const advice = latin1(begin).startsWith(ETCD_SNAPSHOT.magic, ETCD_SNAPSHOT.at)
-    ? ETCD_SNAPSHOT_ADVICE
-    : compressionAdvice(begin);
-  if (advice !== null) {
+  if (latin1(begin).startsWith(ETCD_SNAPSHOT.magic, ETCD_SNAPSHOT.at)) {
     await pieces.return?.();
-    throw usageError(advice);
+    throw usageError(ETCD_SNAPSHOT_ADVICE);
   }
   async function* whole(): AsyncGenerator<Uint8Array | string> {
     try {

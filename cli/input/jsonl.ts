@@ -2,9 +2,9 @@
  * JSON lines, the format of `kv import` and `kv export`: `{"key":…,"value":…}`, with `keyBase64` and `valueBase64` for
  * bytes that are not UTF-8. It is lossless. Any other line is rejected, with the reason.
  */
-import { bytesField, utf8 } from "../../protocol/base/bytes.ts";
+import { bytesField, hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { FileDecoder } from "../../protocol/config/file-text.ts";
+import { encodingOf, SAVE_AS_TEXT } from "../../protocol/config/file-text.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import { base64Bytes } from "../terminal/text.ts";
 import { checkKey, checkValue } from "./keys.ts";
@@ -82,14 +82,14 @@ export function parseRecordLine(line: Uint8Array, inspect?: (fields: Fields) => 
   try {
     text = strictUtf8.decode(line);
   } catch {
-    throw new LineError("not UTF-8; save the file as UTF-8, or write other bytes as keyBase64 and valueBase64");
+    throw new LineError(`not UTF-8; ${SAVE_AS_TEXT}, and write other bytes as keyBase64 and valueBase64`);
   }
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    throw new LineError(`not JSON${placeIn(text)}; each line must be {"key":"…","value":"…"}`);
-  }
+  // JSON.parse silently takes the last value of a repeated name.
+  const { syntax, repeated } = jsonFaults(text);
+  // The number of the line counts within the record, and not within the file.
+  if (syntax !== null)
+    throw new LineError(`not JSON (${syntax.replace(/^line \d+: /, "")}); each line must be {"key":"…","value":"…"}`);
+  const json: unknown = JSON.parse(text);
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw new LineError('not an object; each line must be {"key":"…","value":"…"}');
   }
@@ -103,8 +103,6 @@ export function parseRecordLine(line: Uint8Array, inspect?: (fields: Fields) => 
   for (const name of Object.keys(fields)) {
     if (!KNOWN.has(name)) throw new LineError(`unknown field ${JSON.stringify(name)}; ${fieldAdvice(fields)}`);
   }
-  // JSON.parse silently takes the last value of a repeated name.
-  const { repeated } = jsonFaults(text);
   if (repeated !== null) throw new LineError(`${JSON.stringify(repeated)} is given twice; remove the duplicate`);
   // Lines made from etcd's JSON may have a number here, with 0 for no lease.
   const id = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
@@ -119,12 +117,6 @@ function fieldAdvice(fields: Fields): string {
   if ("mod_revision" in fields) return `${advice}; etcd's keys and values are base64, so ${UNCHANGED_ETCD}`;
   if (!("flags" in fields || "Flags" in fields)) return advice;
   return `${advice}; Consul's values are base64, so import the records as one list: jq -s .`;
-}
-
-/** Drops the line number, which counts within the record and not within the file. */
-function placeIn(text: string): string {
-  const { syntax } = jsonFaults(text);
-  return syntax === null ? "" : ` (${syntax.replace(/^line \d+: /, "")})`;
 }
 
 /** @throws LineError if the store would refuse the key or the value */
@@ -193,22 +185,28 @@ export async function* lineGroups(stream: AsyncIterable<Uint8Array | string>): A
   if (restBytes > 0) yield { lines: [joined(rest, new Uint8Array(0))], bytesRead };
 }
 
+/**
+ * Yields the text as UTF-8 without a byte-order mark. Invalid UTF-8 stays, so that its error can name the line. The
+ * first piece must have the whole mark, as that of `peeked` does.
+ */
 export async function* decodedPieces(
   stream: AsyncIterable<Uint8Array | string>,
 ): AsyncGenerator<{ chunk: Uint8Array; read: number }> {
-  const decoder = new FileDecoder();
-  const decode = (step: () => Uint8Array): Uint8Array => {
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  const fromUtf16 = (bytes?: Uint8Array): Uint8Array => {
     try {
-      return step();
+      return utf8(decoder?.decode(bytes, { stream: bytes !== undefined }) ?? "");
     } catch {
       throw new LineError("damaged UTF-16; save the file as UTF-8", true);
     }
   };
   for await (const piece of stream) {
     const bytes = typeof piece === "string" ? utf8(piece) : piece;
-    yield { chunk: decode(() => decoder.push(bytes)), read: bytes.length };
+    const markBytes = !decoder && hex(bytes.subarray(0, 3)) === "efbbbf" ? 3 : 0;
+    decoder ??= new TextDecoder(encodingOf(bytes), { fatal: true });
+    yield { chunk: decoder.encoding === "utf-8" ? bytes.subarray(markBytes) : fromUtf16(bytes), read: bytes.length };
   }
-  yield { chunk: decode(() => decoder.end()), read: 0 };
+  yield { chunk: fromUtf16(), read: 0 };
 }
 
 function joined(rest: readonly Uint8Array[], last: Uint8Array): Uint8Array {

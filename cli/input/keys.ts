@@ -1,10 +1,10 @@
 /** Checks keys and values in arguments against the service's limits, before anything connects. */
 import { Option } from "commander";
+import { utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { usageError } from "../terminal/exit.ts";
 import { base64Bytes } from "../terminal/text.ts";
-import { argumentBytes } from "./exact-arguments.ts";
 
 /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE */
 export function checkKey(key: Uint8Array): Uint8Array {
@@ -26,7 +26,7 @@ export function base64Option(): Option {
 
 /** @throws CommandExit (usage) */
 export function argumentIn(text: string, { base64 }: ArgumentForm, name: string): Uint8Array {
-  if (!base64) return argumentBytes(text);
+  if (!base64) return utf8(text);
   const bytes = base64Bytes(text);
   if (bytes) return bytes;
   throw usageError(`${name} is not base64 (RFC 4648, padded); omit --base64 for text`);

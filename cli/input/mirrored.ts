@@ -15,8 +15,6 @@ export function mirroredOption(when = ""): Option {
 /** @throws CommandExit (usage) */
 export function refuseUnmirrorable(prefixes: readonly string[] | undefined, mode: Mode): void {
   if (prefixes === undefined) return;
-  // Node.js replaces invalid UTF-8 with U+FFFD, which node.yaml does not allow.
-  if (prefixes.some((prefix) => prefix.includes("\ufffd"))) throw usageError("--mirrored: a prefix must be UTF-8");
   const fault = mode === "cft" ? MIRRORED_NEEDS_BFT : mirroredFault(prefixes);
   if (fault !== null) throw usageError(`--mirrored: ${fault}`);
 }

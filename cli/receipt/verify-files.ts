@@ -10,7 +10,7 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { SAVED_BYTES_MAX } from "../../protocol/proofs/mailed.ts";
+import { SAVED_BYTES_MAX } from "../../protocol/proofs/saved-text.ts";
 import { charterNames } from "../cluster/charter-names.ts";
 import { isStdin } from "../input/piped-files.ts";
 import { ACCEPT_FORMER, damagedViewsText, knowledgeLines } from "../snapshot/text.ts";

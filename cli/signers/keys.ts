@@ -11,7 +11,6 @@ import { PUBLIC_KEY_FORMS, readPublicKey } from "../../platform/public-key-file.
 import { readLimited } from "../../platform/read-limited.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { compressedText } from "../../protocol/config/compression.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import type { Globals } from "../input/globals.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
@@ -44,7 +43,7 @@ function unknownForm(path: string): QuorateError | null {
   try {
     if (!statSync(path).isFile()) return null;
     const bytes = readLimited(path);
-    if (compressedText(bytes) !== null || /signSeed|boxSecret/.test(fileText(bytes))) return null;
+    if (/signSeed|boxSecret/.test(fileText(bytes))) return null;
     const forms = `specify a secret key file such as admin.key, or ${PUBLIC_KEY_FORMS}`;
     const what = bytes.length === 0 ? "is empty" : "has no key in a known form";
     return new QuorateError("KEY_FILE_INVALID", `${path} ${what}; ${forms}`, { path });

@@ -2,8 +2,7 @@
 import { createReadStream, createWriteStream } from "node:fs";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { COMPRESSION_HEAD_BYTES } from "../../protocol/config/compression.ts";
-import { requireMagic } from "../../server/snapshot/file.ts";
+import { requireMagic, SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import { isPipe, isStdin } from "../input/piped-files.ts";
 import { inTmpdir } from "../local/scratch-space.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -31,9 +30,9 @@ export function withCopy<T>(pipe: AsyncIterable<Uint8Array | string>, use: (path
 async function* checked(pieces: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array | string> {
   let head: Buffer = Buffer.alloc(0);
   for await (const piece of pieces) {
-    if (head.length < COMPRESSION_HEAD_BYTES) {
+    if (head.length < SNAPSHOT_MAGIC.length) {
       head = Buffer.concat([head, Buffer.from(piece)]);
-      if (head.length >= COMPRESSION_HEAD_BYTES) requireMagic(head);
+      if (head.length >= SNAPSHOT_MAGIC.length) requireMagic(head);
     }
     yield piece;
   }

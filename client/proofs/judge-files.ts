@@ -5,10 +5,10 @@
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { type Finding, findingsAmong } from "../../protocol/proofs/contradiction.ts";
-import { withRepaired } from "../../protocol/proofs/mailed.ts";
 import { CONTRADICTION_FIRST_LINE, checkEvidence, noteEvidence } from "../../protocol/proofs/note-evidence.ts";
 import { parseReceipt, RECEIPT_FIRST_LINE, type SignedNote } from "../../protocol/proofs/receipt.ts";
 import { isRefusal, type RefusalReason, refusal } from "../../protocol/proofs/refusal.ts";
+import { withSavedText } from "../../protocol/proofs/saved-text.ts";
 import {
   type CheckedNote,
   checkNote,
@@ -74,7 +74,7 @@ export function judgeFiles(trust: Trust, files: readonly (string | Uint8Array)[]
   const seen: SeenNote[] = [];
   const verdicts = files.map((saved, file): Verdict => {
     try {
-      return withRepaired(saved, (text) => verdictOn(trust, text, (note) => seen.push({ file, ...note })));
+      return withSavedText(saved, (text) => verdictOn(trust, text, (note) => seen.push({ file, ...note })));
     } catch (error) {
       if (!isRefusal(error)) throw error;
       return { type: "refused", reason: error.detail.reason as RefusalReason, message: error.message };

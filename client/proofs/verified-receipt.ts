@@ -5,10 +5,10 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonFields, withOptionalJson } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeChain } from "../../protocol/membership/view-chain.ts";
-import { withRepaired } from "../../protocol/proofs/mailed.ts";
 import { inRanges, type NoteEntry } from "../../protocol/proofs/note.ts";
 import { parseReceipt, type ReceiptParts } from "../../protocol/proofs/receipt.ts";
 import { refusal } from "../../protocol/proofs/refusal.ts";
+import { withSavedText } from "../../protocol/proofs/saved-text.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { type CheckedNote, checkNote, type Trust, withQuorum } from "../../protocol/proofs/verify.ts";
 import { keyOf, textOfKey } from "../base/arguments.ts";
@@ -110,7 +110,7 @@ export function verifiedReceipt(
       "a receipt must be a string or a Uint8Array, such as the `text` of kv.receipt()",
     );
   }
-  return withRepaired(saved, (text) => {
+  return withSavedText(saved, (text) => {
     const parts = parseReceipt(text);
     const receipt = receiptOf(trust.crypto, checkNote(trust, parts), parts);
     if (receipt.current || formerView === true) return receipt;

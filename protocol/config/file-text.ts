@@ -1,81 +1,31 @@
-/** Decodes hand-edited files: UTF-8 or UTF-16, with or without a byte-order mark, and with any line endings. */
-import { concat, EMPTY, textOf, utf8 } from "../base/bytes.ts";
+/** Decodes hand-edited files: UTF-8, or UTF-16 with a byte-order mark, with any line endings. */
+import { utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { JSON_FILE_BYTES_MAX, JSON_VALUES_MAX, jsonExcess } from "../base/json-limits.ts";
 import { type Identity, parseKeyFile, type Role } from "../crypto/identity.ts";
 import { type ClusterFile, clusterFileSchema, firstIssue } from "../membership/cluster.ts";
-import { compressedText } from "./compression.ts";
 import { withHosts } from "./host-name.ts";
 import { jsonFaults, settingFault } from "./json-text.ts";
 
-const LF = 0x0a;
-const CR = 0x0d;
-/** Enough to recognise the encoding. */
-const HEAD_BYTES = 4;
+export const SAVE_AS_TEXT = "decompress the file if it is compressed, or save it as UTF-8";
+/** Follows the name of a file. */
+export const NOT_TEXT = `is not text in UTF-8 or UTF-16 (${SAVE_AS_TEXT})`;
 
-/** Converts a file, piece by piece, to UTF-8 with newlines. Invalid UTF-8 stays unchanged. */
-export class FileDecoder {
-  #head: Uint8Array | null = EMPTY;
-  #utf16: InstanceType<typeof TextDecoder> | null = null;
-  #endsInCr = false;
-
-  /** @throws TypeError if the file is not valid UTF-16 */
-  push(piece: Uint8Array): Uint8Array {
-    if (this.#head === null)
-      return this.#lines(this.#utf16 ? utf8(this.#utf16.decode(piece, { stream: true })) : piece);
-    this.#head = this.#head.length === 0 ? piece : concat([this.#head, piece]);
-    return this.#head.length < HEAD_BYTES ? EMPTY : this.#begin(this.#head);
-  }
-
-  /** The rest of the text, after the last piece. @throws TypeError if the file is not valid UTF-16 */
-  end(): Uint8Array {
-    const head = this.#head === null ? EMPTY : this.#begin(this.#head);
-    const rest = this.#utf16 ? this.#lines(utf8(this.#utf16.decode())) : EMPTY;
-    return concat([head, rest, this.#endsInCr ? Uint8Array.of(LF) : EMPTY]);
-  }
-
-  #begin(head: Uint8Array): Uint8Array {
-    this.#head = null;
-    const [a, b, c, d] = head;
-    if (a === 0xef && b === 0xbb && c === 0xbf) return this.#lines(head.subarray(3));
-    const little = (a === 0xff && b === 0xfe) || (a !== 0 && b === 0 && c !== 0 && d === 0);
-    const big = (a === 0xfe && b === 0xff) || (a === 0 && b !== 0 && c === 0 && d !== 0);
-    // The decoder skips the byte-order mark.
-    if (little || big) this.#utf16 = new TextDecoder(little ? "utf-16le" : "utf-16be", { fatal: true });
-    return this.push(head);
-  }
-
-  /** A carriage return at the end of a piece is held back, because a newline may follow. */
-  #lines(piece: Uint8Array): Uint8Array {
-    if (piece.length === 0 || (!this.#endsInCr && !piece.includes(CR))) return piece;
-    const lines = new Uint8Array(piece.length + 1);
-    let length = 0;
-    for (const byte of piece) {
-      if (this.#endsInCr && byte !== LF) lines[length++] = LF;
-      this.#endsInCr = byte === CR;
-      if (byte !== CR) lines[length++] = byte;
-    }
-    return lines.subarray(0, length);
-  }
+/** By the byte-order mark, which `TextDecoder` skips but does not follow. PowerShell writes UTF-16. */
+export function encodingOf([first, second]: Uint8Array): string {
+  return first === 0xff && second === 0xfe ? "utf-16le" : first === 0xfe && second === 0xff ? "utf-16be" : "utf-8";
 }
 
-const lossy = new TextDecoder("utf-8", { ignoreBOM: true });
-
-/** Invalid UTF-8 becomes U+FFFD, which no setting may contain. */
-export function fileText(bytes: Uint8Array): string {
-  const decoder = new FileDecoder();
-  try {
-    return lossy.decode(concat([decoder.push(bytes), decoder.end()]));
-  } catch {
-    return lossy.decode(bytes);
-  }
+/** Invalid bytes become U+FFFD, which no setting may contain. */
+export function fileText(bytes: Uint8Array, { fatal = false } = {}): string {
+  return new TextDecoder(encodingOf(bytes), { fatal }).decode(bytes).replace(/\r\n?/g, "\n");
 }
 
-/** Null if the file is not valid UTF-8 or UTF-16. */
+/** Null if the file is not valid text. UTF-16 without its mark would be valid UTF-8, but has zero bytes. */
 export function exactFileText(bytes: Uint8Array): string | null {
-  const decoder = new FileDecoder();
   try {
-    return textOf(concat([decoder.push(bytes), decoder.end()]));
+    const text = fileText(bytes, { fatal: true });
+    return text.includes("\0") ? null : text;
   } catch {
     return null;
   }
@@ -90,11 +40,9 @@ export function jsonFileText(
   invalid: (why: string) => Error,
   { bytesMax = JSON_FILE_BYTES_MAX, valuesMax = JSON_VALUES_MAX } = {},
 ): string {
-  const compressed = compressedText(bytes);
-  if (compressed !== null) throw invalid(compressed);
   if (bytes.length > bytesMax) throw invalid(`is too large: it has more than ${bytesMax} bytes`);
-  const text = fileText(bytes);
-  if (text.includes("\ufffd")) throw invalid("is not text in UTF-8 or UTF-16");
+  const text = exactFileText(bytes);
+  if (text === null || text.includes("\ufffd")) throw invalid(NOT_TEXT);
   const excess = jsonExcess(text, valuesMax);
   if (excess !== null) throw invalid(excess);
   const { syntax } = jsonFaults(text);

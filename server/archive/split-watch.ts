@@ -114,7 +114,10 @@ export class SplitWatch {
     this.#alarm.note("revision", self, { instance, value: revision });
   }
 
-  /** One member is enough: if another is down, all the remaining ones must take the root. */
+  /**
+   * Whether a member reports another outcome for our instance. One report is enough to compute the root: with a member
+   * down, a quorum of roots needs all the others, including those that only one member contradicts.
+   */
   #isContradicted(): boolean {
     const ours = this.#ours;
     return [...this.#theirs.values()].some(({ instance, revision, results }) => {

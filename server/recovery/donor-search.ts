@@ -24,7 +24,7 @@ const OPTIONAL_US = 20_000_000;
  */
 const YOUNGER_WAIT_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 10;
-/** A smaller state is loaded twice sooner than the members could meet at one instance. */
+/** Below this size, loading a false state and then another is faster than waiting for a common checkpoint. */
 const RENDEZVOUS_BYTES_MIN = 8 * 1024 * 1024;
 /** Members answer at most every 100 ms. */
 const FIRST_OFFER_INTERVAL_US = 200_000;

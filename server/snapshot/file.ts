@@ -19,7 +19,6 @@ import {
   REPLICAS_MAX,
   ROOTS_KEPT,
 } from "../../protocol/base/limits.ts";
-import { COMPRESSION_HEAD_BYTES, compressionOf } from "../../protocol/config/compression.ts";
 import type { ChunkSummary } from "../../protocol/ordering/image.ts";
 import { digest } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
@@ -189,13 +188,10 @@ export class SnapshotWriter {
   }
 }
 
-/** `head` has the first `COMPRESSION_HEAD_BYTES` of a file. @throws QuorateError SNAPSHOT_INVALID */
+/** `head` is the beginning of a file. @throws QuorateError SNAPSHOT_INVALID */
 export function requireMagic(head: Uint8Array): void {
   if (sameBytes(head.subarray(0, MAGIC.length), MAGIC)) return;
-  const format = compressionOf(head);
-  if (format === null) throw snapshotInvalid("it is not a snapshot file");
-  const todo = `pipe it in with ${format.unpack} FILE, and specify - as the file`;
-  throw new QuorateError("SNAPSHOT_INVALID", `the snapshot is compressed with ${format.name}; ${todo}`);
+  throw snapshotInvalid("it is not a snapshot file (if it is compressed or encrypted, unpack it first)");
 }
 
 export class SnapshotReader {
@@ -229,14 +225,7 @@ export class SnapshotReader {
     this.#position = 0;
     const hash = createHash("sha256");
     this.#hash = hash;
-    const { buffer, bytesRead } = await this.#file.read(
-      Buffer.alloc(COMPRESSION_HEAD_BYTES),
-      0,
-      COMPRESSION_HEAD_BYTES,
-      0,
-    );
-    if (bytesRead >= MAGIC.length) requireMagic(buffer);
-    await this.#read(MAGIC.length);
+    requireMagic(await this.#read(MAGIC.length));
     let previous = 0;
     for (;;) {
       const before = hash.copy().digest();

@@ -4,7 +4,7 @@ import { trustOf, type VerifyOptions } from "../../../client/proofs/trust.ts";
 import { type Block, contradictionRows, verdictBlock } from "../../../client/proofs/verdict-text.ts";
 import { portableCrypto } from "../../../protocol/crypto/portable.ts";
 import { fingerprintOf } from "../../../protocol/governance/charter.ts";
-import { SAVED_BYTES_MAX } from "../../../protocol/proofs/mailed.ts";
+import { SAVED_BYTES_MAX } from "../../../protocol/proofs/saved-text.ts";
 import { button, type Child, download, make, set, write } from "./dom.ts";
 import { heading, quiet, section } from "./governance/parts.ts";
 import { visibleText } from "./value-text.ts";

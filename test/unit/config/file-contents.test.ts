@@ -25,7 +25,7 @@ const FORMS = {
   "one quoted line": `'${JSON.stringify(JSON.parse(text))}'`,
   base64: btoa(text),
   "wrapped base64": btoa(text).replace(/.{60}/g, "$&\r\n"),
-  "base64 of UTF-16": Buffer.from(text, "utf16le").toString("base64"),
+  "base64 of UTF-16": Buffer.from(`\ufeff${text}`, "utf16le").toString("base64"),
 };
 const MANGLED = {
   "unquoted text": text.replaceAll('"', ""),

@@ -1,10 +1,9 @@
 // Tier: component
-/** Whether a process shares its standard input, and the exact bytes of its arguments. Tested in real shells. */
+/** Whether a process shares its standard input, tested in real shells; and arguments that have lost bytes. */
 import { execFileSync } from "node:child_process";
 import { chmodSync, writeFileSync } from "node:fs";
 import { buildSync } from "esbuild";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { argumentBytes, exactArguments } from "../../../../cli/input/exact-arguments.ts";
 import { kv, temporaryFolder } from "../../../unit/cli/streams.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;
@@ -12,10 +11,8 @@ beforeAll(() => {
   folder = temporaryFolder();
   const source = (path: string): string => JSON.stringify(new URL(`../../../../cli/${path}`, import.meta.url).pathname);
   const contents = `
-    import { argumentBytes, exactArguments } from ${source("input/exact-arguments.ts")};
     import { isPartlyRead } from ${source("input/shared-input.ts")};
-    const shown = exactArguments(process.argv.slice(2)).map((text) => Buffer.from(argumentBytes(text)).toString("hex"));
-    console.log(isPartlyRead() ? "shared" : "own", ...shown);`;
+    console.log(isPartlyRead() ? "shared" : "own");`;
   const { outputFiles } = buildSync({
     stdin: { contents, resolveDir: folder.path },
     bundle: true,
@@ -60,25 +57,13 @@ describe.skipIf(process.platform !== "linux")("kv's check whether a calling scri
   });
 });
 
-describe("kv's command-line arguments", () => {
-  test.skipIf(process.platform !== "linux")("keep every byte, even if they are not valid UTF-8", () => {
-    const words = "$'caf\\xe9' $'caf\\xe8' café '' $'\\xef\\xbf\\xbd' $'\\xed\\xa0\\x80' $'a\\xf0\\x9f\\x98\\x80\\xff'";
-    expect(shell(`look ${words} </dev/null`)).toBe("own 636166e9 636166e8 636166c3a9  efbfbd eda080 61f09f9880ff");
-  });
-
-  test("are rejected with a hint to use --base64 if they are not UTF-8 and the OS does not expose their raw bytes", () => {
-    const [text = "", plain] = exactArguments(["caf\ufffd", "café"], () => {
-      throw new Error("no /proc");
-    });
-    expect(plain).toBe("café");
-    expect(() => argumentBytes(text)).toThrow(/this system does not preserve; use --base64/);
-    const others = exactArguments(["caf\ufffd"], () => Buffer.from("node\0another\0"));
-    expect(() => argumentBytes(others[0] ?? "")).toThrow(/--base64/);
-  });
-
-  test("must be UTF-8 unless they are keys or values, so that no file name is altered", async () => {
-    const wrong = "caf\udce9";
+test.each(["s3cr\ufffdt", "s3cr\udce9t"])(
+  "kv refuses the argument %j, which has lost a byte, without printing it",
+  async (wrong) => {
     for (const argv of [
+      ["put", wrong, "v"],
+      ["put", "--", "k", wrong],
+      ["range", `--prefix=${wrong}`],
       ["snapshot", "save", wrong],
       ["get", "k", "--cluster", wrong],
       ["init", "--dir", wrong],
@@ -86,7 +71,12 @@ describe("kv's command-line arguments", () => {
       ["client", "list", "--admin-key", "a", wrong],
     ]) {
       const { code, err } = await kv(argv);
-      expect({ code, err }).toEqual({ code: 2, err: expect.stringContaining('"caf\\xe9" is not UTF-8') });
+      const place = argv.findIndex((word) => word.includes(wrong)) + 1;
+      expect({ code, err }).toEqual({
+        code: 2,
+        err: expect.stringMatching(`argument ${place} is not UTF-8.*--base64`),
+      });
+      expect(err).not.toContain("s3cr");
     }
-  });
-});
+  },
+);

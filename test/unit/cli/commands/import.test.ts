@@ -307,7 +307,7 @@ describe("kv import of files from etcdctl and Consul", () => {
       "data other than a list of records",
     ],
     ["rejects a truncated Quorate snapshot", "QSNAP1", 2, "SNAPSHOT_INVALID"],
-    ["rejects a gzip file and points to gunzip", Buffer.from("1f8b08", "hex"), 2, "gunzip"],
+    ["rejects a gzip file and says to decompress it", Buffer.from("1f8b08", "hex"), 2, "decompress"],
   ] as const)("%s", async ([, file, code, text]) => {
     expect(await newCluster().kv("import -", file)).toMatchObject({ code, err: expect.stringContaining(text) });
   });

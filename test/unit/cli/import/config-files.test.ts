@@ -90,7 +90,6 @@ test.for<[ConfigFormat, string, object]>([
   ],
   ["yaml", "a: &a {x: 1}\nb: [{<<: [*a, {x: 2, y: 2}]}]", { "a/x": "1", b: '[{"x":1,"y":2}]' }],
   ["yaml", "&k a: &v 1\nz: *v\nb: &v 2\nc: *v\nd: *k\n'<<': e", { a: "1", z: "1", b: "2", c: "2", d: "a", "<<": "e" }],
-  ["yaml", "a: !!omap [x: 1, y: 2]", { "a/x": "1", "a/y": "2" }],
   ["yaml", '"\u00a0a": b:\u00a0c', { "\u00a0a": "b:\u00a0c" }],
   [
     "env",
@@ -119,7 +118,7 @@ test.for<[ConfigFormat, string, string]>([
   ["yaml", "a: !join [b]", "tag"],
   ["yaml", "a: [!secret b]", "tag"],
   ["yaml", "<<: [a]", "needs an object"],
-  ["yaml", "a: !!omap [b: 1, b: 2]", "one name"],
+  ["yaml", "a: !!omap [b: 1]", "tag"],
   ["yaml", "a:\n\tb: 1", "line 2: not YAML"],
   ["yaml", "a:\u00a01\nb: 2", "line 1: a no-break space"],
   ["yaml", "a:\n\u00a0\u00a0b: 1", "line 2: a no-break space"],

@@ -268,7 +268,7 @@ describe("kv party found's validation of party files", () => {
     ["empty", () => "", /it is empty/],
     ["too large", (original) => original + " ".repeat(1 << 20), /has more than 16384 bytes/],
     ["binary", () => Buffer.from(fromHex("89504e47ff80")), /is not text/],
-    ["zipped", () => Buffer.from(fromHex("504b0304ff80")), /compressed with zip/],
+    ["zipped", () => Buffer.from(fromHex("504b0304ff80")), /decompress the file/],
     [
       "JSON with a duplicate field",
       (original) => original.replace('"name"', '"name": "eve", "name"'),

@@ -32,7 +32,7 @@ test.for([
   ["yaml", "a: 1\nb: 2", "may be cut short"],
   ["env", "a=1\nb=", "may be cut short"],
   ["json", "", "it is empty"],
-  ["json", '{"a":"1",', "the text ends"],
+  ["json", '{"a":"1",', "at the end of the text"],
   ["env", `a=1\n${"b".repeat(4_095)}=2\n`, "maximum is 4096"],
   ["yaml", "404: Not Found\n", "none of the present keys"],
   ["json", '{"key":"app/a","value":"1"}\n', "none of the present keys"],

@@ -48,7 +48,7 @@ test("kv snapshot verify says why it rejects a compressed snapshot, a non-snapsh
   await dump(start.put("a", "1"));
   const stdin = gzipSync(readFileSync(folder.in("s.qsnap")));
   writeFileSync(folder.in("s.gz"), stdin);
-  const compressed = { code: 2, err: expect.stringContaining("compressed with gzip; pipe it in with gunzip -c") };
+  const compressed = { code: 2, err: expect.stringContaining("if it is compressed or encrypted, unpack it first") };
   expect(await kv(["snapshot", "verify", "--any-cluster", folder.in("s.gz")])).toMatchObject(compressed);
   expect(await kv(["snapshot", "verify", "--any-cluster", "-"], { stdin })).toMatchObject(compressed);
   expect((await kv(["snapshot", "verify", "--any-cluster", "-"], { stdin: "a text, and no snapshot" })).err).toContain(

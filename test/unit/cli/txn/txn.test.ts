@@ -162,8 +162,10 @@ test.each([
   for (const end of ["\n", "\r\n", "\r"]) {
     for (const mark of ["", "\ufeff"]) {
       const saved = mark + text.replaceAll("\n", end);
-      for (const bytes of [utf8(saved), Buffer.from(saved, "utf16le"), Buffer.from(saved, "utf16le").swap16()]) {
-        expect(readTxn(bytes)).toEqual(read(text));
+      expect(readTxn(utf8(saved))).toEqual(read(text));
+      for (const bytes of [Buffer.from(saved, "utf16le"), Buffer.from(saved, "utf16le").swap16()]) {
+        if (mark === "") expect(() => readTxn(bytes)).toThrow("save it as UTF-8");
+        else expect(readTxn(bytes)).toEqual(read(text));
       }
     }
   }
@@ -248,7 +250,7 @@ test("the text and JSON examples of kv txn in the docs parse to the same transac
 
 test("kv txn ends with a one-line usage error, never a crash, on invalid UTF-8 or random words", async () => {
   expect(() => readTxn(Uint8Array.of(0xff))).toThrow(
-    /not UTF-8 or UTF-16; in JSON, other bytes can be written as base64/,
+    /not text in UTF-8 or UTF-16 .*; in JSON, other bytes can be written as base64/,
   );
   const word = fc.constantFrom("if", "else", "put", "get", "--prefix", "a", "''", '"', "=", "missing", "\n", "{", "}");
   await fc.assert(

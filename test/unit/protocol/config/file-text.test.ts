@@ -1,14 +1,8 @@
 /** Text files decode to the same text in every supported encoding; JSON errors name their line. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { concat, utf8 } from "../../../../protocol/base/bytes.ts";
-import {
-  clusterFileFrom,
-  FileDecoder,
-  fileText,
-  jsonFileText,
-  keyFileFrom,
-} from "../../../../protocol/config/file-text.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { clusterFileFrom, fileText, jsonFileText, keyFileFrom } from "../../../../protocol/config/file-text.ts";
 import { jsonFaults } from "../../../../protocol/config/json-text.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -25,23 +19,13 @@ const forms: Record<string, (of: string) => Uint8Array> = {
   "UTF-8 with a BOM": (of) => utf8(`\ufeff${of}`),
   "UTF-16LE with a BOM": (of) => utf16(`\ufeff${of}`, "le"),
   "UTF-16BE with a BOM": (of) => utf16(`\ufeff${of}`, "be"),
-  "UTF-16LE without a BOM": (of) => utf16(of, "le"),
-  "UTF-16BE without a BOM": (of) => utf16(of, "be"),
 };
 const lineEnds = { LF: "\n", CRLF: "\r\n", CR: "\r" };
 
 describe.each(Object.entries(forms))("a text file in %s", (_, encode) => {
-  test.each(Object.entries(lineEnds))("decodes to the same text with %s line endings, whole or in chunks", (_, end) => {
+  test.each(Object.entries(lineEnds))("decodes to the same text with %s line endings", (_, end) => {
     const bytes = encode(text.replaceAll("\n", end));
     expect(fileText(bytes)).toBe(text);
-    fc.assert(
-      fc.property(fc.array(fc.nat(bytes.length), { maxLength: 8 }), (cuts) => {
-        const edges = [0, ...cuts.sort((a, b) => a - b), bytes.length];
-        const decoder = new FileDecoder();
-        const pieces = edges.slice(1).map((edge, at) => decoder.push(bytes.subarray(edges[at], edge)));
-        expect(Buffer.from(concat([...pieces, decoder.end()])).toString()).toBe(text);
-      }),
-    );
   });
 });
 
@@ -60,11 +44,10 @@ test("the key file reader accepts keys in upper-case hex", () => {
 });
 
 test("a cluster file or key file that is neither UTF-8 nor UTF-16 is rejected with an error that says so", () => {
-  const damaged = utf16("\ufeff{}", "le").subarray(0, -1);
-  expect(() => clusterFileFrom(damaged, "cluster.json")).toThrow(
-    "cluster.json is not text in UTF-8 or UTF-16; it must",
-  );
-  expect(() => keyFileFrom(damaged, "a.key")).toThrow("a.key is not a key file: it is not text in UTF-8 or UTF-16;");
+  for (const damaged of [utf16("\ufeff{}", "le").subarray(0, -1), utf16("{}", "le"), utf16("{}", "be")]) {
+    expect(() => clusterFileFrom(damaged, "cluster.json")).toThrow("cluster.json is not text in UTF-8 or UTF-16 (");
+    expect(() => keyFileFrom(damaged, "a.key")).toThrow("a.key is not a key file: it is not text in UTF-8 or UTF-16 (");
+  }
 });
 
 test("the error for a key file with a wrong role or format lists the valid values", () => {
@@ -78,19 +61,19 @@ describe("the JSON syntax check of cluster files and key files", () => {
   test.each([
     ["an empty file", "", "it is empty"],
     ["a file with only whitespace", " \n", "it is empty"],
-    ["a Markdown code fence", "```json\n{}\n```", 'line 1: expected a value, not "`"'],
-    ["a comment", "// keys\n{}", 'line 1: expected a value, not "/"'],
-    ["a trailing comma", '{\n"a": 1,\n}', 'line 3: expected a name in "…", not "}"'],
-    ["a name in single quotes", "{\n  'a': 1}", 'line 2: expected a name in "…", not "\'"'],
-    ["a no-break space", '{"a":\u00a01}', 'line 1: expected a value, not "\\u00a0"'],
-    ["a second byte-order mark", "\ufeff\ufeff{}", 'line 1: expected a value, not "\\ufeff"'],
-    ["NaN as a value", '{"a": NaN}', "line 1: expected a value"],
-    ["a missing colon", '{"a" 1}', "line 1: expected a colon"],
-    ["a missing comma", '{"a": [1 2]}', "line 1: expected a comma or a closing bracket"],
-    ["a mismatched closing bracket", '{"a": [1}', 'line 1: expected a comma or a closing bracket, not "}"'],
-    ["text after the JSON value", '{"a": 1} x', "line 1: expected the end of the text"],
-    ["an unterminated string", '{"a": "secret}', "line 1: unterminated string; was the file truncated or rewrapped?"],
-    ["a file that ends inside an object", '{"a": {\n', 'line 2: expected a name in "…", but the text ends'],
+    ["a Markdown code fence", "```json\n{}\n```", 'line 1: invalid symbol at "`"'],
+    ["a comment", "// keys\n{}", 'line 1: invalid comment token at "/"'],
+    ["a trailing comma", '{\n"a": 1,\n}', 'line 3: property name expected at "}"'],
+    ["a name in single quotes", "{\n  'a': 1}", 'line 2: invalid symbol at "\'"'],
+    ["a no-break space", '{"a":\u00a01}', 'line 1: invalid symbol at "\\u00a0"'],
+    ["a second byte-order mark", "\ufeff\ufeff{}", 'line 1: invalid symbol at "\\ufeff"'],
+    ["NaN as a value", '{"a": NaN}', "line 1: invalid symbol"],
+    ["a missing colon", '{"a" 1}', "line 1: colon expected"],
+    ["a missing comma", '{"a": [1 2]}', "line 1: comma expected"],
+    ["a mismatched closing bracket", '{"a": [1}', 'line 1: comma expected at "}"'],
+    ["text after the JSON value", '{"a": 1} 2', "line 1: end of file expected"],
+    ["an unterminated string", '{"a": "secret}', "line 1: unexpected end of string"],
+    ["a file that ends inside an object", '{"a": {\n', "line 2: close brace expected at the end of the text"],
   ])("rejects %s and explains the error", (_, wrong, why) => {
     expect(() => JSON.parse(wrong)).toThrow();
     expect(jsonFaults(wrong).syntax).toBe(why);
@@ -134,7 +117,7 @@ describe("the JSON syntax check of cluster files and key files", () => {
     );
     fc.assert(
       fc.property(fc.json(), (json) => {
-        expect(jsonFaults(json)).toEqual({ syntax: null, repeated: null });
+        expect(jsonFaults(json)).toMatchObject({ syntax: null, repeated: null });
       }),
     );
   });

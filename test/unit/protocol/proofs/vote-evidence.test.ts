@@ -145,11 +145,17 @@ describe("equivocation evidence", () => {
     ["with a byte-order mark", utf8(`\ufeff${inSecondView}`)],
     ["in UTF-16", Buffer.from(`\ufeff${inSecondView}`, "utf16le")],
     ["without its final newline", inSecondView.trimEnd()],
+  ])("still identifies the signer when copied %s", (_, copy) => {
+    expect(judgeFiles(notary.trust(), [copy]).verdicts).toMatchObject([{ type: "votes", signer: { replica: 2 } }]);
+  });
+
+  it.each([
     ["as a quote in an email", lines((line) => `> ${line} `)],
     ["with lines wrapped at spaces", lines((line) => (line.length > 72 ? line.replace(" ", "\n") : line))],
     ["with lines wrapped at a fixed column", lines((line) => inPieces(line, "\n"))],
     ["as quoted-printable", lines((line) => inPieces(line, "\0").replaceAll("=", "=3D").replaceAll("\0", "=\n"))],
-  ])("still identifies the signer when copied %s", (_, copy) => {
-    expect(judgeFiles(notary.trust(), [copy]).verdicts).toMatchObject([{ type: "votes", signer: { replica: 2 } }]);
+  ])("is refused, and asked for as an attachment, when copied %s", (_, copy) => {
+    const message = expect.stringContaining("as an attachment");
+    expect(judgeFiles(notary.trust(), [copy]).verdicts).toMatchObject([{ type: "refused", message }]);
   });
 });

@@ -1,20 +1,27 @@
 // Tier: slow-unit
-/** Parsing YAML in pieces: the same values as the library's parser, and a bounded tree. */
+/** YAML and JSON files give the values that the usual parsers give, and are refused above their limits. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { isCollection, parseDocument, stringify } from "yaml";
+import { parseDocument, stringify } from "yaml";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
 import type { ConfigFormat } from "../../../../cli/import/config-formats.ts";
-import { jsonText } from "../../../../cli/import/config-values.ts";
-import { parseInPieces } from "../../../../cli/import/yaml-pieces.ts";
+import { parseJsonValue } from "../../../../cli/import/config-object.ts";
+import { jsonText, type Value } from "../../../../cli/import/config-values.ts";
 import { parseYamlValue } from "../../../../cli/import/yaml-values.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 
-function read(text: string, piecesEvery: number): unknown {
-  return JSON.parse(jsonText(parseYamlValue(text, piecesEvery), { depth: 0, charactersMax: 1e6 }) ?? "");
+function read(value: Value): unknown {
+  return JSON.parse(jsonText(value, { depth: 0, charactersMax: 1e6 }) ?? "");
 }
 
-test("a document has the library's value, wherever it is cut", () => {
+test("a JSON text has the value of JSON.parse", () => {
+  const property = fc.property(fc.json({ stringUnit: "binary" }), (text) => {
+    expect(read(parseJsonValue(text))).toEqual(JSON.parse(text));
+  });
+  fc.assert(property, { seed: 1 });
+});
+
+test("a YAML document has the library's value", () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -25,10 +32,10 @@ test("a document has the library's value, wherever it is cut", () => {
   }));
   const styles = fc.constantFrom("block" as const, "flow" as const);
   const gaps = fc.constantFrom("\n", "\n\n", "\n\n     # note\n");
-  const property = fc.property(value, styles, gaps, fc.integer({ min: 1, max: 9 }), (shared, style, gap, every) => {
+  const property = fc.property(value, styles, gaps, (shared, style, gap) => {
     const written = stringify({ a: shared, b: [shared, "c"] }, { collectionStyle: style, lineWidth: 20 });
     const text = written.replace(/(?<=[:,[{])\n/g, gap);
-    expect(read(text, every)).toEqual(parseDocument(text, { schema: "failsafe" }).toJS());
+    expect(read(parseYamlValue(text))).toEqual(parseDocument(text, { schema: "failsafe" }).toJS());
   });
   fc.assert(property, { numRuns: 200, seed: 1 });
 });
@@ -39,27 +46,26 @@ test.for([
   ["a: [b, c,, d, e]", "Unexpected ,"],
   ["a:\n  b: 1\n\n  # c\n  c: 2\n  d\n  e: 3", "line 6: not YAML"],
   ["a: [b, c, d", "end with a ]"],
-] as const)("the fault in %j is found wherever the document is cut", ([text, why]) => {
-  for (let every = 1; every < 10; every++) expect(() => read(text, every)).toThrow(why);
+] as const)("the fault in %j is found", ([text, why]) => {
+  expect(() => parseYamlValue(text)).toThrow(why);
 });
 
-test.for([
-  ["names", Array.from({ length: 5_000 }, (_, at) => `k${at}: 1\n`).join("")],
-  ["a block list", "- 1\n".repeat(5_000)],
-  ["a flow list", `[${"1,".repeat(5_000)}]`],
-] as const)("the library never holds more than a few hundred items of %s", ([, text]) => {
-  const sizes: number[] = [];
-  const count = (node: unknown): void => void sizes.push(isCollection(node) ? node.items.length : 0);
-  count(parseInPieces(text, count));
-  expect(sizes.reduce((sum, size) => sum + size)).toBe(5_000);
-  expect(Math.max(...sizes)).toBeLessThan(500);
+test("a closing bracket may stand below its name, and a blank line may have a tab", () => {
+  expect(read(parseYamlValue("a: [\n  1,\n]\n\t\nb: {\n  c: 2\n}\n"))).toEqual({ a: [1], b: { c: 2 } });
+});
+
+test("a YAML file may have 100,000 nested settings", () => {
+  const lines = Array.from({ length: 100_000 }, (_, at) => `  k${at}: v\n`);
+  expect(parseConfig(utf8(`a:\n${lines.join("")}`), { format: "yaml", prefix: EMPTY }).settings.size).toBe(100_000);
 });
 
 const chain = (count: number, line: (earlier: string, at: number) => string): string =>
   `a0: &a0 {}\n${Array.from({ length: count }, (_, at) => `a${at + 1}: &a${at + 1} ${line(`*a${at}`, at)}\n`).join("")}`;
 
 test.for<[string, ConfigFormat, string, string]>([
-  ["deep YAML", "yaml", `a: ${"[".repeat(2_000_000)}`, "levels deep"],
+  ["deep YAML", "yaml", `a: ${"[".repeat(20_000)}`, "levels deep"],
+  ["deep block lists", "yaml", `${"- ".repeat(20_000)}\na: 1`, "levels deep"],
+  ["too many tokens", "yaml", `a: [${"1,".repeat(2_000_000)}]`, "1000000 tokens"],
   ["deep JSON", "json", '{"":'.repeat(1_000_000), "levels deep"],
   ["lists that aliases nest", "yaml", chain(101, (alias) => `[${alias}]`), "levels deep"],
   ["lists that aliases multiply", "yaml", chain(30, (alias) => `[${`${alias},`.repeat(200)}]`), "the list exceeds"],
@@ -70,10 +76,10 @@ test.for<[string, ConfigFormat, string, string]>([
     "the merges copy",
   ],
   ["long paths", "yaml", `? ${"p".repeat(4_000)}\n: {${Array.from({ length: 1_100 }, (_, at) => at)}}`, "full names"],
-  ["misplaced tokens", "yaml", `a: ${"&a ".repeat(1_000_000)}`, "at most one anchor"],
-  ["directives", "yaml", "%A\n".repeat(1_000_000), "too many directives"],
-  ["documents", "yaml", "---\na: 1\n".repeat(400_000), "a second document"],
-  ["the lines of a block scalar", "yaml", `a: |+\n${"\n".repeat(1_000_001)}`, "lines"],
+  ["misplaced tokens", "yaml", `a: ${"&a ".repeat(1_000_000)}`, "1000000 tokens"],
+  ["directives", "yaml", "%A\n".repeat(1_000_000), "1000000 tokens"],
+  ["documents", "yaml", "---\na: 1\n".repeat(40_000), "a second document"],
+  ["the lines of a block scalar", "yaml", `a: |+\n${"\n".repeat(2_000_000)}`, "bytes long"],
 ])("a file with %s is refused with its cause", ([, format, file, why]) => {
   expect(() => parseConfig(utf8(file), { format, prefix: EMPTY })).toThrow(why);
 });
