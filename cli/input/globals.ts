@@ -6,6 +6,7 @@ import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import {
   CLUSTER_IN_VARIABLE,
   fileExists,
+  findEmptyVariable,
   IDENTITY_IN_VARIABLE,
   pipedKeys,
   readContentVariable,
@@ -126,7 +127,7 @@ export function takeFileContents(program: Command, { env }: Pick<Io, "env">, war
       variableFiles.set(name, content);
       program.setOptionValueWithSource(option, name, "env");
     } else if (program.getOptionValue(option) === undefined) {
-      const empty = [variable, `${variable}_DATA`].find((each) => readVariable(env, each) === "");
+      const empty = findEmptyVariable(env, variable);
       if (empty) program.setOptionValueWithSource(option, `$${empty}${EMPTY}`, "env");
     }
   }

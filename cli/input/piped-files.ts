@@ -1,6 +1,7 @@
 /** Small files that may also be pipes. `-` stands for stdin or stdout. */
-import { realpathSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { realpathSync, statSync, writeFileSync } from "node:fs";
 import { readLimited } from "../../platform/read-limited.ts";
+import { replaceFile } from "../../platform/replace-file.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import { CommandExit, usageError } from "../terminal/exit.ts";
@@ -48,25 +49,13 @@ export function requireReplaceable(path: string, type: string | undefined): void
   throw usageError(`${path} holds something else, so it will not be overwritten; choose another file`);
 }
 
-/** A full disk must not cost the signatures that the file already has. */
-function replaceFile(name: string, text: string): void {
-  const path = realpathSync(name);
-  const staged = `${path}.${process.pid}`;
-  try {
-    writeFileSync(staged, text, { mode: statSync(path).mode, flush: true });
-    renameSync(staged, path);
-  } finally {
-    rmSync(staged, { force: true });
-  }
-}
-
 /** After a change has gone to stdout, the command's messages go to stderr. @throws CommandExit (usage) */
 export function writeOutput(io: Io, path: string, text: string): void {
   try {
     requireReplaceable(path, TYPE.exec(text)?.[1]);
     if (isStdout(path)) (io.takeStdout?.() ?? io.stdout).write(text);
     else if (statSync(path, { throwIfNoEntry: false })?.isFile() && !path.startsWith("/dev/fd/"))
-      replaceFile(path, text);
+      replaceFile(realpathSync(path), text);
     else writeFileSync(path, text);
   } catch (error) {
     throw error instanceof CommandExit ? error : usageError(`cannot write ${path} ${systemCause(error)}`);

@@ -10,13 +10,14 @@ import {
   rmdirSync,
   statSync,
 } from "node:fs";
-import { rename, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
+import { replaceFile } from "../../platform/replace-file.ts";
 import { syncPath } from "../../platform/sync.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { RECEIPT_FIRST_LINE } from "../../protocol/proofs/receipt.ts";
 import { isStdout } from "../input/piped-files.ts";
-import { inScratchFolder, newScratchFolder } from "../local/scratch-folder.ts";
+import { newScratchFolder } from "../local/scratch-folder.ts";
 import { CommandExit, usageError } from "../terminal/exit.ts";
 
 /** Paths under /dev and /proc are written in place, not replaced. */
@@ -66,12 +67,7 @@ function isReceipt(path: string): boolean {
 export async function saveText({ name, path }: ReceiptFile, text: string): Promise<void> {
   try {
     if (path === null) return await writeFile(name, text, { flag: "a" });
-    await inScratchFolder(dirname(path), async (folder) => {
-      const whole = join(folder, "receipt");
-      await writeFile(whole, text, { mode: statSync(path, { throwIfNoEntry: false })?.mode ?? 0o666 });
-      await syncPath(whole);
-      await rename(whole, path);
-    });
+    replaceFile(path, text);
     await syncPath(dirname(path));
   } catch (error) {
     throw unwritable(name, error);

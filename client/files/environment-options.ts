@@ -6,7 +6,7 @@ import { keysFrom } from "../../protocol/config/node-keys.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { refuseReplicaKeys } from "./identity-file.ts";
-import { readContentVariable } from "./variable-files.ts";
+import { findEmptyVariable, readContentVariable } from "./variable-files.ts";
 
 /** The options of `connect()` that `optionsFromEnvironment()` returns. */
 export interface EnvironmentOptions {
@@ -32,10 +32,8 @@ export function optionsFromEnvironment(
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): EnvironmentOptions {
   for (const name of ["KV_CLUSTER", "KV_IDENTITY"]) {
-    const pair = [name, `${name}_DATA`];
-    const empty = pair.find((each) => readVariable(env, each) === "");
-    if (empty && !pair.some((each) => readVariable(env, each)))
-      throw new QuorateError("CONFIG_INVALID", `${empty} is empty; set it, or unset it to use the default`);
+    const empty = findEmptyVariable(env, name);
+    if (empty) throw new QuorateError("CONFIG_INVALID", `${empty} is empty; set it, or unset it to use the default`);
   }
   const cluster = readContentVariable(env, "KV_CLUSTER");
   const key = readContentVariable(env, "KV_IDENTITY");

@@ -21,6 +21,12 @@ export function fileExists(path: string): boolean {
   return variableFiles.has(path) || pipedKeys.reads?.has(path) || existsSync(path);
 }
 
+/** `NAME` or `NAME_DATA`, if it is empty and the other has no value. That must not select the default. */
+export function findEmptyVariable(env: Environment, name: string): string | undefined {
+  const pair = [name, `${name}_DATA`];
+  return pair.some((each) => readVariable(env, each)) ? undefined : pair.find((each) => readVariable(env, each) === "");
+}
+
 /**
  * The content in the variable `NAME_DATA`, or null.
  * @throws QuorateError CONFIG_INVALID if `NAME` is set too

@@ -2,13 +2,13 @@
  * A `ViewStore` in files, for Node only. Each save is atomic (write and rename), so several processes may share a file.
  */
 
-import { randomBytes } from "node:crypto";
 import { lstatSync, realpathSync, statSync } from "node:fs";
-import { readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import { readLimited } from "../../platform/read-limited.ts";
+import { replaceFile } from "../../platform/replace-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADDRESSES_SUFFIX } from "../../protocol/membership/address-list.ts";
-import { CHAIN_MAGIC_TEXT, VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
+import { CHAIN_MAGIC, VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
 import type { ViewStore } from "../connections/view-follower.ts";
 
 /** Enough for thousands of views. */
@@ -50,9 +50,9 @@ export function viewFile(path: string, addresses?: string): ViewStore {
  */
 export function requireViewFile(path: string): void {
   if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return;
-  const head = readLimited(path, CHAIN_MAGIC_TEXT.length).toString("latin1", 0, CHAIN_MAGIC_TEXT.length);
+  const head = readLimited(path, CHAIN_MAGIC.length).toString("latin1", 0, CHAIN_MAGIC.length);
   // A power failure can leave a view file short, or filled with zeros.
-  if (CHAIN_MAGIC_TEXT.startsWith(head.replace(/\0+$/, ""))) return;
+  if (CHAIN_MAGIC.startsWith(head.replace(/\0+$/, ""))) return;
   throw new QuorateError("CONFIG_INVALID", `viewFile ${path} holds something else; choose another file`, { path });
 }
 
@@ -62,11 +62,5 @@ async function read(path: string): Promise<Uint8Array | null> {
 }
 
 async function replace(path: string, bytes: Uint8Array): Promise<void> {
-  const staged = `${path}.${randomBytes(6).toString("hex")}`;
-  try {
-    await writeFile(staged, bytes, { flag: "wx", mode: 0o644 });
-    await rename(staged, path);
-  } finally {
-    await rm(staged, { force: true });
-  }
+  replaceFile(path, bytes, { flush: false, newMode: 0o644 });
 }

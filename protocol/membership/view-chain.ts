@@ -184,13 +184,12 @@ export function followLinks(crypto: Crypto, chain: ViewChain, encoded: readonly 
   return reached;
 }
 
-export const CHAIN_MAGIC_TEXT = "QVC1";
-const CHAIN_MAGIC = 0x5156_4331;
+export const CHAIN_MAGIC = "QVC1";
 
 /** Encodes the links, but not the first view. */
 export function encodeChain(chain: ViewChain): Uint8Array {
   const links = chain.linksFrom(0);
-  const writer = new Writer(4096).u32(CHAIN_MAGIC).u32(links.length);
+  const writer = new Writer(4096).rawLatin1(CHAIN_MAGIC).u32(links.length);
   for (const link of links) writer.bytes(encodeLink(link));
   return writer.finish();
 }
@@ -199,7 +198,7 @@ export function encodeChain(chain: ViewChain): Uint8Array {
 export function linksOfChain(bytes: Uint8Array): Uint8Array[] | Rejection {
   return decoded(() => {
     const reader = new Reader(bytes);
-    if (reader.u32() !== CHAIN_MAGIC) throw new Malformed("CHAIN_MAGIC");
+    if (reader.rawLatin1(CHAIN_MAGIC.length) !== CHAIN_MAGIC) throw new Malformed("CHAIN_MAGIC");
     const count = reader.u32();
     // Every link has a signature, which bounds the count. A huge list of empty links could exhaust memory.
     if (count * SIGNATURE_BYTES > bytes.length) throw new Malformed("CHAIN_COUNT");

@@ -1,0 +1,16 @@
+/** Replaces a small file atomically: readers see the old content or the new, also after a full disk. */
+import { randomBytes } from "node:crypto";
+import { renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+/** The file keeps its mode; `newMode` is for a new one. With `flush`, the content is on disk before it has the name. */
+export function replaceFile(path: string, content: string | Uint8Array, { flush = true, newMode = 0o666 } = {}): void {
+  const staged = join(dirname(path), `.quorate-${randomBytes(6).toString("hex")}`);
+  const mode = statSync(path, { throwIfNoEntry: false })?.mode ?? newMode;
+  try {
+    writeFileSync(staged, content, { flag: "wx", mode, flush });
+    renameSync(staged, path);
+  } finally {
+    rmSync(staged, { force: true });
+  }
+}
