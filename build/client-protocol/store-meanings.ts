@@ -35,7 +35,7 @@ export const COMMAND_MEANINGS: Readonly<Record<StoreCommand["type"], string>> = 
   raiseRevision:
     "Raises the store's revision to at least `revision`, and makes older ones unreadable. It needs all rights.",
   now: "Reads the cluster's time.",
-  level: "Reads the cluster's level. Level 0 refuses it.",
+  level: "Reads the cluster's level.",
   name: "Looks up the name of a client id.",
   whoami: "Shows this client's name, rights and party.",
   rules: "Shows the [rules and quotas](../internals/rules.md#rules). It needs the right to read their keys.",

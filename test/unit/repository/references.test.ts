@@ -1,6 +1,7 @@
 /** The docs and the code refer only to what exists. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { brokenReferences, filesIn } from "./references.ts";
 
 const root = join(import.meta.dirname, "../../..");
@@ -31,6 +32,38 @@ test("the manual names releases only in the changelog, the advisories and the up
       const releases = text.replaceAll(packageName, "").match(/(?<![\d.])0\.[1-9]\d*\.0(?!\.?\d)/g) ?? [];
       return releases.map((release) => `${path}: ${release}`);
     });
+  expect(named).toEqual([]);
+});
+
+/** Besides the upgrade, a reader needs an old level only to decode old data, or to know whether a fault affects him. */
+const PAGES_WITH_LEVELS = [
+  "docs/advisories.md",
+  "docs/operating/older-releases.md",
+  "docs/operating/upgrading.md",
+  "docs/reference/receipts.md",
+  "docs/reference/store-protocol.md",
+  // Their sources still name old levels.
+  "docs/reference/cli.md",
+  "docs/reference/client.md",
+  "docs/reference/server.md",
+];
+
+/** `before-level-6` is a value in the output of a command, and no statement about a level. */
+function oldLevelsIn(text: string): string[] {
+  const named = text.matchAll(/(?<!before-)\blevels?(?:\]\([^)]*\))?[\s=-]+(\d+)\b/gi);
+  return [...named].filter(([, level]) => Number(level) < LEVEL_NEWEST).map(([words]) => words);
+}
+
+test("the check for old levels finds them in prose, links and output, also across lines", () => {
+  const old = ["Level 0", "level\n  6", "level-11", "level=9", "levels 2", "level](a.md) 2"];
+  expect(oldLevelsIn(old.join(", ["))).toEqual(old);
+  expect(oldLevelsIn(`level ${LEVEL_NEWEST}, 100 levels, the newest level, "before-level-6"`)).toEqual([]);
+});
+
+test("a user page names no level below the newest", () => {
+  const named = [...filesIn(root)]
+    .filter(([path]) => /^(?:README|docs\/(?!internals\/).*)\.md$/.test(path) && !PAGES_WITH_LEVELS.includes(path))
+    .flatMap(([path, text]) => oldLevelsIn(text).map((words) => `${path}: ${words}`));
   expect(named).toEqual([]);
 });
 
