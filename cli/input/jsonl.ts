@@ -86,6 +86,7 @@ export function parseRecordLine(line: Uint8Array, inspect?: (fields: Fields) => 
   }
   // JSON.parse silently takes the last value of a repeated name.
   const { syntax, repeated } = jsonFaults(text);
+  if (syntax !== null && text.includes("}\r{")) throw new LineError("lines end in CR; save the file with LF or CRLF");
   // The number of the line counts within the record, and not within the file.
   if (syntax !== null)
     throw new LineError(`not JSON (${syntax.replace(/^line \d+: /, "")}); each line must be {"key":"…","value":"…"}`);

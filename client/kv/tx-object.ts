@@ -22,7 +22,10 @@ export interface Attempt {
   readonly writes: WriteSet;
 }
 
-/** A promise that knows whether anybody has asked for its result. `await` calls `then` only on a subclass. */
+/**
+ * A promise that knows whether anybody has asked for its result. `await` calls `then` only on a subclass. The codecs
+ * cannot replace this: they never see a promise that was spread, put into a string, or tested by an `if`.
+ */
 class WatchedRead<T> extends Promise<T> {
   #isAwaited = false;
 

@@ -41,7 +41,8 @@ export function jsonFaults(text: string): JsonFaults {
       const why = printParseErrorCode(code).replace(/\B[A-Z]/g, " $&");
       const found = text[offset];
       const place = found === undefined ? " at the end of the text" : /[\w"]/.test(found) ? "" : ` at ${quoted(found)}`;
-      stop(offset, why.toLowerCase() + place);
+      const advice = why.endsWith("End Of String") ? "; was the file truncated or rewrapped?" : "";
+      stop(offset, why.toLowerCase() + place + advice);
     },
   };
   try {

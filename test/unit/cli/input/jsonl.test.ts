@@ -85,6 +85,10 @@ describe("JSONL records of kv import and export", () => {
     const line = Buffer.concat([utf8('{"key":"k","value":"'), Uint8Array.of(0xff), utf8('"}')]);
     expect(() => parseRecordLine(line)).toThrow(/not UTF-8/);
   });
+
+  test("are rejected with that cause if their lines end in CR alone", () => {
+    expect(() => parseRecordLine(utf8('{"key":"k","value":"v"}\r'.repeat(2)))).toThrow("lines end in CR");
+  });
 });
 
 async function* pieces(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {

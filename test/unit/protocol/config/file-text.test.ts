@@ -72,7 +72,11 @@ describe("the JSON syntax check of cluster files and key files", () => {
     ["a missing comma", '{"a": [1 2]}', "line 1: comma expected"],
     ["a mismatched closing bracket", '{"a": [1}', 'line 1: comma expected at "}"'],
     ["text after the JSON value", '{"a": 1} 2', "line 1: end of file expected"],
-    ["an unterminated string", '{"a": "secret}', "line 1: unexpected end of string"],
+    [
+      "an unterminated string",
+      '{"a": "secret}',
+      "line 1: unexpected end of string; was the file truncated or rewrapped?",
+    ],
     ["a file that ends inside an object", '{"a": {\n', "line 2: close brace expected at the end of the text"],
   ])("rejects %s and explains the error", (_, wrong, why) => {
     expect(() => JSON.parse(wrong)).toThrow();
