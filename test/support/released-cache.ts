@@ -39,6 +39,20 @@ export const RELEASES: readonly Release[] = Object.values(RELEASE);
 /** The only release whose clients and replicas work with today's. */
 export const LAST_RELEASE: Release = RELEASE.v0_8_0_level11;
 
+/** The highest level of each release. */
+export const LEVEL_OF: Readonly<Record<Release, number>> = {
+  [RELEASE.v0_1_0_level0]: 0,
+  [RELEASE.v0_1_0_level5]: 5,
+  [RELEASE.v0_2_0]: 6,
+  [RELEASE.v0_3_0]: 7,
+  [RELEASE.v0_4_0]: 8,
+  [RELEASE.v0_5_0]: 9,
+  [RELEASE.v0_6_0]: 10,
+  [RELEASE.v0_7_0]: 10,
+  [RELEASE.v0_8_0]: 10,
+  [RELEASE.v0_8_0_level11]: 11,
+};
+
 const VERSIONS: Readonly<Record<Release, string>> = {
   [RELEASE.v0_1_0_level0]: "0.1.0",
   [RELEASE.v0_1_0_level5]: "0.1.0",

@@ -5,6 +5,7 @@ import { cacheRelease, RELEASES, type Release, releasedPrograms, whyUnavailable 
 
 export {
   LAST_RELEASE,
+  LEVEL_OF,
   RELEASE,
   RELEASES,
   type Release,

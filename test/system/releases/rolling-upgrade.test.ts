@@ -14,11 +14,10 @@ import { Load } from "../../support/load.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
-import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, LEVEL_OF, MISSING, SKIPPED } from "../../support/released-package.ts";
 import { SOAK, variants } from "../../support/soak.ts";
 
 const TIMEOUT_MS = 900_000;
-const RELEASED_LEVEL = 11;
 
 /** Generous, for busy machines: these tests do not measure time. */
 const LONG_TIMEOUT = ["--timeout", "60s"];
@@ -115,7 +114,7 @@ test.skipIf(MISSING !== null).for(variants(["bft"], ["cft"]))(
     await backup(cluster, "today-on-released", { verifies: released.kv });
 
     const kv = await cluster.connect();
-    expect(await kv.level()).toBe(RELEASED_LEVEL);
+    expect(await kv.level()).toBe(LEVEL_OF[LAST_RELEASE]);
     const early = await cluster.kv([...LONG_TIMEOUT, "view", "upgrade", "--yes"]);
     expect(early).toMatchObject({ code: 2, stderr: expect.stringContaining("LEVEL_UNKNOWN") });
 
