@@ -1,7 +1,9 @@
 /** The code and the commands that a page of the manual shows. */
 import { readFileSync } from "node:fs";
 
-const textOf = (page: string): string => readFileSync(new URL(`../../${page}`, import.meta.url), "utf8");
+const ROOT = new URL("../..", import.meta.url);
+
+const textOf = (page: string): string => readFileSync(new URL(page, ROOT), "utf8");
 
 /** The text from a heading to the next one. @throws Error if the page lacks the heading */
 export function sectionOf(page: string, heading: string): string {
@@ -21,7 +23,7 @@ export function commandsIn(text: string, start: string): [string, ...string[]] {
 }
 
 /**
- * The fenced blocks of one language. `page` is a path from the root of the repository.
+ * The fenced blocks of one language. `page` is a path from the root of the repository, or a file URL.
  * @throws Error if there is none
  */
 export function blocksOf(page: string, language: string): string[] {
