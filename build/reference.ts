@@ -94,11 +94,39 @@ function described(node: Declared | Member, heads: readonly string[], links: Lin
   ];
 }
 
-function section(node: Declared, page: Links): string[] {
+/** The type under whose heading a property is described. */
+type Homes = Map<Member, { readonly node: Declared; readonly anchor: string }>;
+
+/** The home of a property is the type that declares it or, if that is not exported, the smallest one that has it. */
+function addHomes(homes: Homes, nodes: readonly Declared[], anchors: ReadonlyMap<Declared, string>): void {
+  const smallestFirst = nodes.toSorted((a, b) => membersOf(a).length - membersOf(b).length);
+  for (const node of smallestFirst) {
+    for (const member of membersOf(node))
+      if (member.parent === node || !homes.has(member)) homes.set(member, { node, anchor: anchors.get(node) ?? "" });
+  }
+}
+
+/** Names these members, with one link for each type that describes some. */
+function inheritance(members: readonly Member[], homes: Homes): string {
+  const names = new Map<string, string[]>();
+  for (const member of members) {
+    const home = homes.get(member);
+    const link = home ? code(nameOf(home.node), home.anchor) : "";
+    names.set(link, [...(names.get(link) ?? []), `\`${nameOf(member)}\``]);
+  }
+  return [...names].map(([link, each]) => `- As in ${link}: ${each.join(", ")}`).join("\n");
+}
+
+function section(node: Declared, page: Links, homes: Homes): string[] {
   const name = nameOf(node);
   const links = new Map([...page, ...methodsOf(node).map((each) => [each, anchorOf(name + each)] as const)]);
   const members = membersOf(node);
-  const others = members.filter((each) => !isMethod(each));
+  const properties = members.filter((each) => !isMethod(each));
+  const others = properties.filter((each) => homes.get(each)?.node === node);
+  // A member that is declared again hides the inherited one.
+  const inherited = properties.filter(
+    (each) => !others.includes(each) && properties.find((first) => nameOf(first) === nameOf(each)) === each,
+  );
   const optional = others.filter((each) => "questionToken" in each && each.questionToken);
   const rows = [...others.filter((each) => !optional.includes(each)), ...optional].map((each) => row(each, links));
   // Readers do not see the schema behind `z.infer<typeof schema>`, so such code is left out.
@@ -107,6 +135,7 @@ function section(node: Declared, page: Links): string[] {
     `### ${name}`,
     ...described(node, head, links),
     rows.length > 0 ? ["| member | type | meaning |", "|---|---|---|", ...rows].join("\n") : "",
+    inheritance(inherited, homes),
     ...methodsOf(node).flatMap((method) => {
       const variants = members.filter((each) => isMethod(each) && nameOf(each) === method);
       // The last variant of an overloaded method is its implementation, which callers do not see.
@@ -119,6 +148,7 @@ function section(node: Declared, page: Links): string[] {
 /** @throws Error if an exported name has no comment */
 export function reference(parts: Readonly<Record<string, string>>): string {
   const anchors = new Map<Declared, string>();
+  const homes: Homes = new Map();
   const blocks = Object.entries(parts).flatMap(([heading, file]) => {
     const path = join(ROOT, file);
     const exported = exportsOf(path).flatMap((name) => find(path, name) ?? []);
@@ -134,6 +164,7 @@ export function reference(parts: Readonly<Record<string, string>>): string {
       }
       return { title, nodes };
     });
+    addHomes(homes, own, anchors);
     const links = new Map(exported.map((node) => [nameOf(node), anchors.get(node) ?? ""]));
     for (const node of exported)
       for (const each of methodsOf(node)) links.set(`${nameOf(node)}.${each}`, anchorOf(nameOf(node) + each));
@@ -147,7 +178,7 @@ export function reference(parts: Readonly<Record<string, string>>): string {
       prose(text, links),
       ...examples,
       contents.join("\n"),
-      ...groups.flatMap(({ nodes }) => nodes.flatMap((node) => section(node, links))),
+      ...groups.flatMap(({ nodes }) => nodes.flatMap((node) => section(node, links, homes))),
     ];
   });
   return wrapMarkdown(`${blocks.filter((block) => block !== "").join("\n\n")}\n`);
