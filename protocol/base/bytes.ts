@@ -2,6 +2,7 @@
  * Byte strings, in Node and in browsers. Keys, digests and client ids are kept as *latin1 strings*, one character per
  * byte: maps need strings as keys, V8 stores these compactly, and `<` compares them bytewise.
  */
+import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 
 declare const digestBrand: unique symbol;
 /** A SHA-256 digest as a latin1 string of exactly 32 characters. */
@@ -29,31 +30,9 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/**
- * Strings up to this length are encoded into a shared buffer and copied, which is several times faster than a new
- * buffer.
- */
-const SHORT_CHARACTERS = 256;
-/** Up to this length, a loop is faster than the encoder. */
-const ASCII_CHARACTERS_MAX = 24;
-/** UTF-8 needs at most three bytes per UTF-16 code unit. */
-const encoded = new Uint8Array(3 * SHORT_CHARACTERS);
-
 /** Returns the UTF-8 bytes of a string. */
 export function utf8(text: string): Uint8Array {
-  if (text.length > SHORT_CHARACTERS) return encoder.encode(text);
-  const ascii = text.length <= ASCII_CHARACTERS_MAX ? encodeAscii(text) : null;
-  return ascii ?? encoded.slice(0, encoder.encodeInto(text, encoded).written);
-}
-
-function encodeAscii(text: string): Uint8Array | null {
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
-    if (code > 0x7f) return null;
-    bytes[at] = code;
-  }
-  return bytes;
+  return encoder.encode(text);
 }
 
 /** Decodes UTF-8 bytes, or returns `null` if they are not valid UTF-8. */
@@ -128,14 +107,9 @@ export function latin1(bytes: Uint8Array): string {
   return latin1Slice(bytes, 0, bytes.length);
 }
 
-/** Saves `latin1Part` a buffer for each name that a start loads. */
-const shortText = allocate(128);
-
 /** Copies a long-lived substring: the result of `slice` would keep the whole string alive. */
 export function latin1Part(text: string, start: number, end = text.length): string {
-  if (text.length > shortText.length) return latin1Slice(bytesOf(text), start, end);
-  writeLatin1(shortText, 0, text);
-  return latin1Slice(shortText, start, end);
+  return latin1Slice(bytesOf(text), start, end);
 }
 
 /** Converts a latin1 string to its bytes. The caller must not pass characters above 255. */
@@ -145,12 +119,9 @@ export function bytesOf(text: string): Uint8Array {
   return bytes;
 }
 
-/** Up to this length, a loop is faster than a native call. */
-const LOOPED_CHARACTERS_MAX = 12;
-
 export function writeLatin1(target: ByteBuffer, at: number, text: string): void {
   const { length } = text;
-  if (length > LOOPED_CHARACTERS_MAX && target.latin1Write) target.latin1Write(text, at, length);
+  if (target.latin1Write) target.latin1Write(text, at, length);
   else for (let index = 0; index < length; index++) target[at + index] = text.charCodeAt(index);
 }
 
@@ -175,19 +146,13 @@ export function compareLatin1(a: string, b: string): number {
 
 /** Converts bytes or a latin1 string to hexadecimal digits. */
 export function hex(bytes: Uint8Array | string): string {
-  const raw = typeof bytes === "string" ? bytesOf(bytes) : bytes;
-  let text = "";
-  for (const byte of raw) text += byte.toString(16).padStart(2, "0");
-  return text;
+  return bytesToHex(inThisRealm(typeof bytes === "string" ? bytesOf(bytes) : bytes));
 }
 
 /** @throws RangeError if `text` is not an even number of hexadecimal digits */
 export function fromHex(text: string): Uint8Array {
   if (text.length % 2 !== 0 || !/^[0-9a-fA-F]*$/.test(text)) throw new RangeError("not hexadecimal");
-  const bytes = new Uint8Array(text.length / 2);
-  for (let index = 0; index < bytes.length; index++)
-    bytes[index] = Number.parseInt(text.slice(index * 2, index * 2 + 2), 16);
-  return bytes;
+  return hexToBytes(text);
 }
 
 export function concat(parts: readonly Uint8Array[]): Uint8Array {
