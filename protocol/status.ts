@@ -323,7 +323,7 @@ export interface ReplicaStatus {
   readonly plainClients: PlainClientsStatus;
   /**
    * The oldest readable revision, the number and size of the kept changes, and the limits set by administrators. Null
-   * if the service keeps no history, for example below level 2.
+   * if the service keeps no history.
    */
   readonly history: HistoryStatus | null;
   /** Open watches at this replica. */

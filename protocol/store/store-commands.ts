@@ -237,8 +237,8 @@ export const storeResultSchema = union({
 /** The largest result is an answer to a watch, with up to nine items for each change: a list and eight fields. */
 const RESULT_ITEMS_MAX = 10 * REVISION_CHANGES_MAX;
 /**
- * A result of the key-value service, as replicas send it: one of `Result`, or one that level 2 adds. `type` says which
- * one it is.
+ * A result of the key-value service, as replicas send it: one of `Result`, or one of the other store commands. `type`
+ * says which one it is.
  */
 export type StoreResult = Infer<typeof storeResultSchema>;
 export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, { type: T }>;

@@ -18,7 +18,7 @@ export interface NamedEntries {
 
 /** The replicated state of one service: byte strings by latin1 keys, in a name space of its own. */
 export interface ServiceState {
-  /** Only for the key-value service, which has several name spaces from level 2 on. */
+  /** Only for the key-value service, which has several name spaces. */
   readonly named?: NamedEntries | undefined;
   /** The memory that the service may use for caches. It is lower in a small heap, and falls as the heap fills. */
   readonly cacheBytesMax?: number | undefined;
@@ -94,7 +94,7 @@ export interface OrderedBatch {
   /** Agreed time, in milliseconds since 1970. */
   readonly timestampMs: number;
   /**
-   * The cluster's running time since the previous batch, independent of wall clocks. Set from level 6 on, while
+   * The cluster's running time since the previous batch, independent of wall clocks. Set while
    * `wakeMs` is at most one second after the last batch.
    */
   readonly elapsedMs?: number | undefined;
@@ -140,7 +140,7 @@ export interface ServiceHooks {
   beginBatch?(batch: OrderedBatch): void;
   /** Called after the last command of the batch. Changes that are only in memory must be written into the state now. */
   endBatch?(): void;
-  /** Called within a batch, from level 7 on, when these clients were revoked. It may change the state. */
+  /** Called within a batch when these clients were revoked. It may change the state. */
   onClientsRevoked?(clients: ReadonlySet<Digest>): void;
   /**
    * The cost of the last `query`, in the unit of `REQUEST_COST` (protocol/base/limits.ts). The library meters accesses
@@ -157,7 +157,7 @@ export interface ServiceHooks {
   /**
    * Whether the command would need more disk (for the state) or memory (for the service's own data); false for a
    * malformed one. Called only while the resource is nearly exhausted. Without this function, every ordered command
-   * counts as growing. From level 7 on it decides whether a request is executed, so it must be deterministic.
+   * counts as growing. It decides whether a request is executed, so it must be deterministic.
    */
   grows?(command: Uint8Array, resource?: Resource): boolean;
   /** The service's approximate heap usage. The replica uses it to estimate heap growth between garbage collections. */

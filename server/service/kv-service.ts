@@ -99,7 +99,7 @@ export class KvService implements Service {
 
   /**
    * Without `level`, the service follows the cluster's level if a replica runs it directly. Inside another service, or
-   * on your own state, it stays at level 0, which needs only `load`, `execute` and `query`.
+   * on your own state, it has neither history nor leases, and needs only `load`, `execute` and `query`.
    */
   constructor(state: ServiceState, level?: () => number) {
     this.#levelSource = level ?? null;
@@ -225,7 +225,7 @@ export class KvService implements Service {
     this.#store.load(key, value);
   }
 
-  /** Loads an entry of the name spaces that level 2 adds. @throws Malformed */
+  /** Loads an entry of the name spaces in `ServiceState.named`. @throws Malformed */
   loadNamed(name: string, value: Uint8Array): void {
     this.#guard.entryLoaded();
     this.#store.loadNamed(name, value);
@@ -241,7 +241,7 @@ export class KvService implements Service {
     this.#store.listener = listener;
   }
 
-  /** Undefined below level 6, and if a subclass or a listener expects to see every stored entry. */
+  /** Undefined at a level that saves no index, and if a subclass or a listener expects to see every stored entry. */
   get savedIndex(): ServiceIndex | undefined {
     const { load, loadNamed, listen } = KvService.prototype;
     if (this.load !== load || this.loadNamed !== loadNamed || this.listen !== listen) return undefined;
@@ -254,7 +254,7 @@ export class KvService implements Service {
     this.#store.retain(retention);
   }
 
-  /** The changes that clients can watch; undefined below level 2. */
+  /** The changes that clients can watch; undefined at a level without history. */
   get history(): StoreHistory | undefined {
     return this.#level() < SINCE.store ? undefined : this.#store;
   }

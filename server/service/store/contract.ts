@@ -24,7 +24,7 @@ export interface Version {
   readonly isOlder?: boolean;
   /** The caller must not change the bytes. */
   value(): Uint8Array;
-  /** Null for a version written before level 6. Reads the whole entry, like `value`. */
+  /** Null for a version written before the cluster recorded writers. Reads the whole entry, like `value`. */
   stamp?(): Stamp | null;
 }
 
@@ -149,7 +149,7 @@ export interface StoreHistory {
   readonly kept?: KeptHistory | undefined;
   /**
    * The agreed time of a revision; for `compacted`, any time before the next revision. Null for a future revision, or
-   * one that was superseded before level 6.
+   * one that was superseded before the cluster recorded times.
    */
   timeOf?(revision: number): number | null;
   /** @internal The writer and the size of a key's newest version. */

@@ -45,7 +45,6 @@ const PAGES_WITH_LEVELS = [
   // Their sources still name old levels.
   "docs/reference/cli.md",
   "docs/reference/client.md",
-  "docs/reference/server.md",
 ];
 
 /** `before-level-6` is a value in the output of a command, and no statement about a level. */
