@@ -59,7 +59,7 @@ const required: Plugin = {
     );
     builder.onLoad({ filter: /./, namespace }, ({ path }) => {
       const name = JSON.stringify(path);
-      const builtin = `module.exports = require("./platform/builtin-module.ts").loadBuiltin(${name})`;
+      const builtin = `module.exports = process.getBuiltinModule(${name})`;
       const contents = isBuiltin(path) ? builtin : `export * from ${name}`;
       return { contents, resolveDir: ROOT };
     });

@@ -51,11 +51,11 @@ export interface ServiceConnectionOptions {
   readonly onWrongAnswer?: ((answer: WrongAnswer) => void) | undefined;
   /** Aborts the attempt to connect. */
   readonly signal?: AbortSignal | undefined;
-  /** Replaces the WebSocket transport. */
+  /** @internal Replaces the WebSocket transport. */
   readonly transport?: Transport | undefined;
-  /** Replaces the source of time and randomness. */
+  /** @internal Replaces the source of time and randomness. */
   readonly clock?: Clock | undefined;
-  /** Creates the number of each new session, which must be higher than all earlier ones of this client. */
+  /** @internal Numbers each new session, higher than all earlier ones of this client. */
   readonly sessionNumbers?: SessionNumbers | undefined;
 }
 
@@ -118,10 +118,8 @@ export async function open<T>(options: ConnectionOptions<T> & Ends): Promise<Kv<
   }
   const codec = options.codec ?? (utf8 as Codec<unknown> as Codec<T>);
   const clock = options.clock ?? systemClock();
-  const random = (lengthBytes: number): Uint8Array => options.crypto.random(lengthBytes);
   const parts = partsOf(await openService({ ...options, clock, isStore: true }), codec, {
     clock,
-    random,
     orderedReads,
     consistency,
     trace: options.trace,

@@ -7,12 +7,10 @@ export { JOINT_WRITER_ID } from "../protocol/governance/names.ts";
 export type { ClusterFile } from "../protocol/membership/cluster.ts";
 export type { Member, View } from "../protocol/ordering/view.ts";
 export type { Result } from "../protocol/store/commands.ts";
-export type { StoreResult } from "../protocol/store/store-commands.ts";
 export { bytes, type Codec, json, type StandardSchema, utf8 } from "./base/codecs.ts";
 export { ConflictError, type ErrorCode, QuorateError, type RequestId, UnknownOutcomeError } from "./base/errors.ts";
 export type * from "./base/kv-types.ts";
 export { Lease, type LeaseId } from "./base/lease.ts";
-export type { Channel, ChannelClosed, ChannelEvents, Clock, Scheduled, Transport } from "./base/ports.ts";
 export type { QuorumListener } from "./base/quorum-news.ts";
 export { type Refusal, RefusedError } from "./base/refusals.ts";
 export type { Cache } from "./cache/cache.ts";
@@ -25,11 +23,8 @@ export type { ReplicaState } from "./connections/replicas.ts";
 export type { ViewStore } from "./connections/view-follower.ts";
 export { identityFromKeyFile } from "./files/key-text.ts";
 export { Kv } from "./kv/kv.ts";
-export type { KvDefaults } from "./kv/kv-parts.ts";
 export { type Comparable, compare, type Operations, op } from "./kv/operations.ts";
-export type { PartyCalls } from "./kv/party-calls.ts";
 export type * from "./kv/party-types.ts";
-export type { ReaderCalls } from "./kv/reader-calls.ts";
 export type * from "./kv/transact-types.ts";
 export { Txn } from "./kv/transaction.ts";
 export type { Updated } from "./kv/update.ts";
@@ -48,7 +43,6 @@ export type {
   VerifiedReceipt,
 } from "./proofs/verified-receipt.ts";
 export type { ReplicaReply } from "./requests/call.ts";
-export { SessionNumbers } from "./requests/session-opening.ts";
 export type { WrongAnswer } from "./requests/wrong-answers.ts";
 export {
   type Invocation,

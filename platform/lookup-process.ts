@@ -5,7 +5,6 @@
 import type { ChildProcess } from "node:child_process";
 import { getDefaultResultOrder, type LookupAddress } from "node:dns";
 import { basename } from "node:path";
-import { loadBuiltin } from "./builtin-module.ts";
 import type { Resolve } from "./name-lookup.ts";
 
 /**
@@ -111,7 +110,7 @@ export function startLookupProcess(): ChildProcess | null {
   if (!/^node(?:js)?[-\d]*(?:\.exe)?$/i.test(basename(process.execPath))) return null;
   try {
     // Loaded lazily, to keep startup fast for programs that dial only IP addresses.
-    const { spawn } = loadBuiltin<typeof import("node:child_process")>("node:child_process");
+    const { spawn } = process.getBuiltinModule("node:child_process");
     return spawn(process.execPath, ["-e", PROGRAM], {
       env: { ...process.env, NODE_OPTIONS: "", UV_THREADPOOL_SIZE: String(THREADS) },
       stdio: ["ignore", "ignore", "ignore", "ipc"],

@@ -34,7 +34,6 @@ export const OBSERVATIONS_MAX = 256;
 /** The fields of `/status` that `kv` uses. Older releases leave out the optional ones. */
 const statusSchema = z.object({
   replica: count,
-  /** Every build before 0.2.0 reports "0.1.0" and no commit. */
   version: z.string().max(64).optional(),
   commit: z.string().max(64).nullish(),
   cluster: keySchema,
@@ -97,14 +96,6 @@ const statusSchema = z.object({
     .nullish(),
   /** `most` is the limit on clients. */
   clients: z.object({ most: count }).nullish(),
-  clientsMustEncrypt: z.boolean().optional(),
-  /** Clients that connected without encryption in the last 7 days, and the last 20 of them. */
-  plainClients: z
-    .object({
-      count,
-      newest: z.array(z.object({ client: z.string().regex(/^[0-9a-f]{64}$/), lastMs: timeMs })).max(100),
-    })
-    .optional(),
   watches: count.optional(),
   mirrored: z
     .array(
@@ -211,7 +202,6 @@ export type CheckpointStatus = Field<"checkpoints">;
 export type StateConfirmation = NonNullable<CheckpointStatus["confirmed"]>;
 export type HistoryStatus = Field<"history">;
 export type InstanceSteps = Field<"steps">[number];
-export type PlainClientsStatus = Field<"plainClients">;
 export type ReportedObservation = Field<"observations">[number];
 export type RecoveryStatus = Field<"recovery">;
 export type TreeStatus = Field<"mirrored">[number];
@@ -317,10 +307,6 @@ export interface ReplicaStatus {
   readonly revision: string;
   /** How many clients the client table holds, and how many it may hold; null while the replica is not running. */
   readonly clients: { readonly known: number; readonly most: number } | null;
-  /** Whether administrators have decided that clients must encrypt their connections. */
-  readonly clientsMustEncrypt: boolean;
-  /** The clients that connect without encryption, and would be refused if that were forbidden. */
-  readonly plainClients: PlainClientsStatus;
   /**
    * The oldest readable revision, the number and size of the kept changes, and the limits set by administrators. Null
    * if the service keeps no history.

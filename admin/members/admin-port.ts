@@ -3,7 +3,7 @@
  * a key and the request needs it. Guarantees:
  * - Each request has a timeout or a `Flow`, and each answer a size limit.
  * - A failed request returns its problem and does not throw.
- * - With `secret`, no eavesdropper can read the answer, unless the replica's release is too old to encrypt it.
+ * - With `secret`, no eavesdropper can read the answer.
  */
 
 import { isLoopback } from "../../platform/this-machine.ts";
@@ -12,14 +12,8 @@ import { SEAL_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { type AdminRequest, authorizationText } from "../../protocol/gateway/admin-request.ts";
-import {
-  FORBIDDEN,
-  SEALED_PATH,
-  type SealedAnswer,
-  sealRequest,
-  UNSEALED_PARAMETER,
-} from "../../protocol/gateway/sealed-request.ts";
+import { authorizationText } from "../../protocol/gateway/admin-request.ts";
+import { FORBIDDEN, SEALED_PATH, type SealedAnswer, sealRequest } from "../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Asker } from "./network.ts";
 import { isSecure } from "./network.ts";
@@ -52,7 +46,7 @@ export interface Limits {
 export interface AdminGet extends Limits {
   readonly asker: Asker | null;
   readonly secret?: boolean;
-  /** Makes the request a POST. The body is sent unencrypted, as released versions require. */
+  /** Makes the request a POST. The body is sent unencrypted. */
   readonly body?: Uint8Array;
   readonly fetch?: typeof globalThis.fetch;
 }
@@ -75,44 +69,32 @@ export function adminUrl({ host, adminPort, direct }: Omit<AdminAddress, "id">, 
 export async function adminGet(member: AdminAddress, path: string, options: AdminGet): Promise<HttpBytes> {
   const { asker, secret = false } = options;
   const { boxKey } = member;
-  const plain = (): Promise<HttpBytes> => plainGet(member, path, options);
+  const plain = (): Promise<HttpBytes> => httpBytes(adminUrl(member, path), options);
   if (!asker || boxKey === undefined || options.body) return plain();
-  const sealed = (): Promise<HttpBytes | null> => sealedGet({ ...member, boxKey }, path, { ...options, asker });
+  const sealed = (): Promise<HttpBytes> => sealedGet({ ...member, boxKey }, path, { ...options, asker });
   if (!secret && isLoopback(member.host)) {
     const answer = await plain();
     // Retry with a signature: through a container or tunnel, a loopback request does not look local.
-    return answer.problem !== null && answer.status === FORBIDDEN ? ((await sealed()) ?? answer) : answer;
+    return answer.problem !== null && answer.status === FORBIDDEN ? await sealed() : answer;
   }
-  return (await sealed()) ?? plain();
+  return await sealed();
 }
 
-/** Sends an unencrypted request. A `secret` request is still signed, to identify the caller. */
-async function plainGet(member: AdminAddress, path: string, options: AdminGet): Promise<HttpBytes> {
-  const { asker, secret } = options;
-  if (!secret || !asker) return httpBytes(adminUrl(member, path), options);
-  const marked = `${path}${path.includes("?") ? "&" : "?"}${UNSEALED_PARAMETER}`;
-  const headers = { authorization: authorizationOf(asker, member.id, marked, "GET") };
-  const answer = await httpBytes(adminUrl(member, marked), { ...options, headers });
-  const refused = answer.problem !== null && answer.status === FORBIDDEN;
-  return refused
-    ? { ...answer, problem: "supports encryption, but a proxy or attacker is blocking it (HTTP 403)" }
-    : answer;
-}
-
-/** Sends an encrypted, signed request. Null if the replica does not support these. */
+/** Sends an encrypted, signed request. */
 async function sealedGet(
   member: AdminAddress & { readonly boxKey: Uint8Array | string },
   path: string,
   options: AdminGet & { readonly asker: Asker },
-): Promise<HttpBytes | null> {
+): Promise<HttpBytes> {
   const { asker, bytesMax } = options;
   const { id: replica } = member;
   const boxKey = typeof member.boxKey === "string" ? fromHex(member.boxKey) : member.boxKey;
-  const request = { path, authorization: authorizationOf(asker, replica, path, "SEALED") };
-  const sealed = sealRequest(nodeCrypto, { cluster: asker.cluster, replica, boxKey }, request);
+  const { cluster, keys, sign } = asker;
+  const authorization = authorizationText({ cluster, replica, timestampMs: Date.now(), path }, { keys, sign });
+  const sealed = sealRequest(nodeCrypto, { cluster, replica, boxKey }, { path, authorization });
   const url = adminUrl(member, SEALED_PATH);
   const answer = await httpBytes(url, { ...options, bytesMax: bytesMax + SEAL_BYTES_MAX, body: sealed.message });
-  if (answer.problem !== null) return answer.status === NOT_FOUND ? null : answer;
+  if (answer.problem !== null) return answer;
   const opened = sealed.open(answer.bytes);
   return opened ? sealedBytes(opened) : { problem: "sent an unexpected response" };
 }
@@ -122,11 +104,6 @@ export function sealedBytes({ status, body: bytes }: SealedAnswer): HttpBytes {
   const why =
     status === FORBIDDEN ? /^[ -~]{1,120}(?=\n$)/.exec(Buffer.from(bytes).toString("latin1"))?.[0] : undefined;
   return { problem: why === undefined ? `HTTP ${status}` : `refuses: ${why}`, status };
-}
-
-function authorizationOf(asker: Asker, replica: number, path: string, method: AdminRequest["method"]): string {
-  const { cluster, keys, sign } = asker;
-  return authorizationText({ cluster, replica, timestampMs: Date.now(), method, path }, { keys, sign });
 }
 
 export async function httpBytes(

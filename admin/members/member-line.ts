@@ -1,11 +1,17 @@
 /**
  * The connection to one member for sealed (encrypted and signed) requests; member-requests.ts lists the guarantees.
  *
- * gateway HELLO -> client ASK_CAPABILITIES, AUTH -> gateway CAPABILITIES, WELCOME -> client SEALED* / gateway
- * SEALED_ANSWER*
+ * gateway HELLO -> client AUTH -> gateway WELCOME -> client SEALED* / gateway SEALED_ANSWER*
  */
 
-import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../../client/base/ports.ts";
+import {
+  type Channel,
+  type ChannelClosed,
+  type Clock,
+  type Scheduled,
+  type Transport,
+  UNENCRYPTED,
+} from "../../client/base/ports.ts";
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
@@ -53,11 +59,10 @@ export interface MemberProblem {
   /**
    * - "unreachable": no connection, or it was lost. The client port is also closed while a replica fetches a state.
    * - "timeout": no answer in time.
-   * - "unsupported": the member's release does not support sealed requests at this port.
    * - "refused": the member does not accept this identity, or the request is too large.
    * - "invalid": something else answers there, or it breaks the protocol.
    */
-  readonly cause: "unreachable" | "timeout" | "unsupported" | "refused" | "invalid";
+  readonly cause: "unreachable" | "timeout" | "refused" | "invalid";
 }
 
 /** `status` is an HTTP status. */
@@ -83,7 +88,6 @@ interface Call {
   lostOnce: boolean;
 }
 
-export const TOO_OLD: MemberProblem = { problem: "runs a release that is too old for this", cause: "unsupported" };
 const TIMED_OUT: MemberProblem = { problem: "no answer in time", cause: "timeout" };
 const CANCELLED: MemberProblem = { problem: "request was cancelled", cause: "unreachable" };
 const UNEXPECTED: MemberProblem = { problem: "sent an unexpected response", cause: "invalid" };
@@ -95,7 +99,7 @@ export class MemberLine {
   readonly #calls = new Set<Call>();
   #channel: Channel | null = null;
   /** The next expected handshake frame; null once connected. */
-  #expected: "HELLO" | "CAPABILITIES" | "WELCOME" | null = "HELLO";
+  #expected: "HELLO" | "WELCOME" | null = "HELLO";
   #lastId = 0;
   /** The member's time minus the monotonic clock. */
   #originMs = 0;
@@ -217,7 +221,7 @@ export class MemberLine {
     const { id: replica, boxKey } = this.#member;
     const { path, body = EMPTY } = call.request;
     const timestampMs = Math.ceil(this.#originMs + clock.monotonicMs());
-    const signed = { cluster, replica, timestampMs, method: "SEALED", path, body } as const;
+    const signed = { cluster, replica, timestampMs, path, body };
     const authorization = authorizationText(signed, { keys, sign });
     const { message, open } = sealRequest(crypto, { cluster, replica, boxKey }, { path, authorization, body });
     this.#lastId = (this.#lastId + 1) >>> 0;
@@ -242,9 +246,7 @@ export class MemberLine {
     if (isRejection(frame) || frame.type !== (this.#expected ?? "SEALED_ANSWER")) this.#fail(UNEXPECTED);
     else if (frame.type === "HELLO") this.#greet(channel, frame);
     else if (frame.type === "SEALED_ANSWER") this.#onAnswer(frame);
-    else if (frame.type !== "CAPABILITIES") this.#expected = null;
-    else if (frame.sealedRequests) this.#expected = "WELCOME";
-    else this.#fail(TOO_OLD);
+    else this.#expected = null;
     this.#advance();
   }
 
@@ -262,12 +264,11 @@ export class MemberLine {
     }
     this.#originMs = timeMs - clock.monotonicMs();
     this.#pingedMs = clock.monotonicMs();
-    this.#expected = "CAPABILITIES";
-    channel.send(encodeSignal("ASK_CAPABILITIES"));
+    this.#expected = "WELCOME";
     // Use a random session number far below real ones, so that this connection does not replace a session's.
     const session = 1 + new Reader(crypto.random(4)).u32();
     const client = clientIdOf(crypto, identity);
-    const statement = authStatement({ cluster, replica, nonce, client, session, encrypted: channel.encrypts === true });
+    const statement = authStatement({ cluster, replica, nonce, client, session });
     try {
       const key = sharedMacKey(crypto, { cluster, mine: identity, theirs: this.#member, purpose: "connect" });
       const proof = { mac: crypto.mac(key, statement), signature: sign(statement) };
@@ -301,6 +302,7 @@ function problemOf({ code, reason }: ChannelClosed): MemberProblem {
       cause: "refused",
     };
   if (code === CLOSE_CODES.UNAUTHENTICATED) return OTHER_KEY;
+  if (code === UNENCRYPTED.code) return { problem: UNENCRYPTED.reason, cause: "invalid" };
   if (code !== 0) return { problem: `closed the connection (${code})`, cause: "unreachable" };
   // Without a connection, the reason comes from the local operating system or WebSocket library.
   if (reason.includes("ECONNREFUSED")) return { problem: "not running", cause: "unreachable" };

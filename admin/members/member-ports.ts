@@ -26,13 +26,7 @@ import {
   NOT_RUNNING,
   sealedBytes,
 } from "./admin-port.ts";
-import {
-  type MemberAnswer,
-  type MemberProblem,
-  type MemberRequest,
-  MemberRequests,
-  TOO_OLD,
-} from "./member-requests.ts";
+import { type MemberAnswer, type MemberProblem, type MemberRequest, MemberRequests } from "./member-requests.ts";
 import type { Asker, Network } from "./network.ts";
 import { realTransport } from "./network.ts";
 
@@ -41,7 +35,6 @@ const SILENT_MS = 400;
 /** Connections are kept for this long after the last answer. */
 const KEEP_MS = 5_000;
 const NO_CONNECTION = "no connection in time";
-const OLD_AND_UNREACHABLE = "runs an older release, and its admin port is closed";
 
 /** Without `clientPort` and the keys, only the admin port is asked. */
 export type MemberAddress = AdminAddress & { readonly clientPort?: number; readonly signKey?: Uint8Array | string };
@@ -59,8 +52,6 @@ type Failure = Exclude<HttpBytes, { readonly problem: null }>;
 
 interface Kept {
   readonly requests: MemberRequests;
-  /** For each address, the time until which the replica is assumed too old for sealed requests. */
-  readonly oldUntilMs: Map<string, number>;
   asking: number;
   idle?: NodeJS.Timeout;
 }
@@ -93,8 +84,7 @@ export async function askMember(address: MemberAddress, path: string, options: M
   // FORBIDDEN can mean that a wrong clock invalidated the signature, so try the admin port, which may need none.
   const isFinal = answer.problem === null ? answer.status !== FORBIDDEN : answer.cause === "timeout" && !early;
   if (isFinal) return { ...client, tried };
-  const admin = await (early ??
-    atAdmin(answer === TOO_OLD ? null : Math.max(SILENT_MS, 2 * (clock.monotonicMs() - startMs))));
+  const admin = await (early ?? atAdmin(Math.max(SILENT_MS, 2 * (clock.monotonicMs() - startMs))));
   if (admin.problem === null) return admin;
   const clearer = answer.problem === null ? client : clearerOf(client, admin);
   return { ...clearer, tried: `${tried}; ${portText("admin", address.adminPort, admin)}` };
@@ -136,7 +126,6 @@ function failureOf({ problem, cause }: MemberProblem, { secret }: MemberGet): Fa
 
 /** Returns the more informative of two failures. */
 function clearerOf(client: Failure, admin: Failure): Failure {
-  if (client.problem === TOO_OLD.problem) return isUnreachable(admin) ? { problem: OLD_AND_UNREACHABLE } : admin;
   return admin.status !== undefined || (client.problem === NOT_RUNNING && !isUnreachable(admin)) ? admin : client;
 }
 
@@ -166,7 +155,6 @@ function keptFor(transport: Transport, { cluster, keys: identity }: Asker): Kept
   const key = `${hex(cluster)} ${hex(identity.signKey)}`;
   const connections = byAsker.get(key) ?? {
     requests: new MemberRequests({ crypto: nodeCrypto, transport, clock, cluster, identity }),
-    oldUntilMs: new Map(),
     asking: 0,
   };
   kept.set(transport, byAsker.set(key, connections));
@@ -178,14 +166,11 @@ async function atClientPort(
   member: Member,
   request: MemberGet & { readonly path: string },
 ): Promise<MemberAnswer> {
-  const { requests, oldUntilMs } = connections;
-  const address = `${member.host} ${member.clientPort}`;
-  if (clock.monotonicMs() < (oldUntilMs.get(address) ?? 0)) return TOO_OLD;
+  const { requests } = connections;
   clearTimeout(connections.idle);
   connections.asking++;
   const answer = await requests.ask(member, request);
   if (--connections.asking === 0) connections.idle = setTimeout(() => requests.close(), KEEP_MS).unref();
-  if (answer === TOO_OLD) oldUntilMs.set(address, clock.monotonicMs() + KEEP_MS);
   return answer;
 }
 

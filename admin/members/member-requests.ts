@@ -18,7 +18,7 @@ import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { type LineOptions, type MemberAnswer, MemberLine, type MemberRequest } from "./member-line.ts";
 
-export { type MemberAnswer, type MemberProblem, type MemberRequest, TOO_OLD } from "./member-line.ts";
+export type { MemberAnswer, MemberProblem, MemberRequest } from "./member-line.ts";
 
 export interface MemberRequestsOptions {
   readonly crypto: Crypto;

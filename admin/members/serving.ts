@@ -4,7 +4,7 @@ import { reachableOf, type View, weakQuorumOf } from "../../protocol/ordering/vi
 import type { ReportedStatus } from "../../protocol/status.ts";
 import type { StatusAnswer } from "./replica-status.ts";
 
-/** States in which a replica votes, or will after the next decision. The first release reports no state. */
+/** States in which a replica votes, or will after the next decision. */
 const VOTING: readonly string[] = ["voting", "ready", "abstaining", "synchronizing", "catching up"];
 
 export function hasVotingState({ state = "voting" }: ReportedStatus): boolean {
@@ -16,13 +16,6 @@ export function isVoting(status: ReportedStatus): boolean {
   return (status.votes ?? hasVotingState(status)) && !status.recovery && status.state !== "following";
 }
 
-/** Releases up to 0.5.0 show it only in some states. */
-export function hasLostJournal({ forgotten, state, votes }: ReportedStatus): boolean {
-  return (
-    forgotten ?? (state === "forgotten" || (votes === false && (state === "catching up" || state === "following")))
-  );
-}
-
 /** For a cluster that does not serve: why running all members may not be enough, and the way out. */
 export function explainStop(
   answers: readonly StatusAnswer[],
@@ -30,7 +23,7 @@ export function explainStop(
 ): string | null {
   const listWith = (has: (status: ReportedStatus) => boolean): number[] =>
     answers.filter(({ status }) => status && has(status)).map(({ replica }) => replica);
-  const forgotten = listWith(hasLostJournal);
+  const forgotten = listWith(({ forgotten }) => forgotten === true);
   const stateless = listWith(({ state }) => state === "transferring");
   const wayOut = (command: string): string =>
     `If the cluster does not resume when all members run, rescue the data with kv snapshot ${command}, and found a new cluster: see "Recover from more than f losses" in docs/operating/recovery.md`;

@@ -17,7 +17,7 @@ import { awaitsReady, type Change, sameAddress } from "../../protocol/membership
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { parseStatus, READY_LAG_MAX, type ReportedStatus } from "../../protocol/status.ts";
 import type { MemberAnswer, MemberRequests } from "../members/member-requests.ts";
-import { hasLostJournal, hasVotingState, isVoting } from "../members/serving.ts";
+import { hasVotingState, isVoting } from "../members/serving.ts";
 import { type Finding, STOPS_CLUSTER, STRANDS_CLUSTER } from "../review/finding.ts";
 import { type PlannedChange, reconfigurationsIn, stagesOf } from "../review/plan.ts";
 import { median } from "./settling.ts";
@@ -136,7 +136,7 @@ function keyLost(id: ReplicaId): Finding {
   return { code: NEXT_KEY_LOST, text };
 }
 
-/** A READY can outlive the key that signed it. Releases up to 0.5.0 do not report that key. */
+/** A READY can outlive the key that signed it. */
 async function hasLostNextKey(
   sources: AbsenceSources,
   now: View,
@@ -199,16 +199,14 @@ async function examine(
 ): Promise<(Absence & { readonly isSilent?: boolean }) | null> {
   for (let left = polls - 1, earlier: ReportedStatus | null = null; ; left--) {
     const answer = await sources.members.ask(member, statusRequestOf(sources));
-    if (answer.problem !== null)
-      return answer.cause === "unsupported" ? null : { why: answer.problem, isSilent: answer.cause !== "refused" };
+    if (answer.problem !== null) return { why: answer.problem, isSilent: answer.cause !== "refused" };
     if (answer.status === FORBIDDEN) return { why: "refuses this key" };
     const status = statusIn(answer);
     const why =
-      status && (hasLostJournal(status) ? "has lost its journal, and has not recovered yet" : judge(status, earlier));
+      status && (status.forgotten ? "has lost its journal, and has not recovered yet" : judge(status, earlier));
     if (!status || why === null) return null;
     // Until the others have answered, a replica does not know whether its disk was rolled back.
-    if (left === 0)
-      return { why, forgotten: status.state === "recalling" ? undefined : hasLostJournal(status) || status.forgotten };
+    if (left === 0) return { why, forgotten: status.state === "recalling" ? undefined : status.forgotten };
     earlier = status;
     await pause(sources.clock, SETTLE_MS, undefined);
   }

@@ -28,8 +28,6 @@ const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 500;
 /** How long Q different pages are given to become equal, before they are settled. */
 const SETTLE_MS = 300;
-/** The `detail.reason` of a REFUSED error when too many members do not support these reads. */
-export const OLDER_RELEASE = "OLDER_RELEASE";
 
 export interface Asking {
   readonly members: Pick<MemberRequests, "ask">;
@@ -42,23 +40,19 @@ export interface PollOptions<P> extends WaitOptions {
   readonly bytesMax?: number;
   /** Combines different pages, if it can. What `confirming` of them say is true. */
   readonly settle?: (pages: readonly P[], confirming: number) => P | undefined;
-  /** Called for each member that does not support the read. */
-  readonly onUnsupported?: (() => void) | undefined;
 }
 
 interface PageVote<P> {
   readonly type: "page";
   readonly bytes: string;
   readonly page: P;
-  /** The member's last executed instance. Null from an older release, whose page always counts. */
+  /** The member's last executed instance. Null from commit 77820643, whose page always counts. */
   readonly instance: number | null;
 }
 
-type Vote<P> =
-  | PageVote<P>
-  | { readonly type: "forbidden" | "unsupported" | "newer" | "none"; readonly problem: string };
+type Vote<P> = PageVote<P> | { readonly type: "forbidden" | "newer" | "none"; readonly problem: string };
 
-/** @throws QuorateError NOT_PERMITTED, REFUSED (`OLDER_RELEASE`), QUORUM_UNAVAILABLE, ABORTED */
+/** @throws QuorateError NOT_PERMITTED, QUORUM_UNAVAILABLE, ABORTED */
 export function equalAnswer<Q, P>(asking: Asking, read: Read<Q, P>, question: Q, wait: PollOptions<P>): Promise<P> {
   return new Promise((resolve, reject) => new Poll<Q, P>(asking, read, question, wait, { resolve, reject }).start());
 }
@@ -167,7 +161,6 @@ class Poll<Q, P> {
     const vote = this.#voteOf(answer);
     this.#asked.delete(member.id);
     this.#votes.set(member.id, vote);
-    if (vote.type === "unsupported") this.#wait.onUnsupported?.();
     const isFirst = vote.type === "page" && !this.#firstInstances.has(member.id);
     if (isFirst) {
       this.#firstInstances.set(member.id, vote.instance ?? 0);
@@ -178,7 +171,6 @@ class Poll<Q, P> {
     const agreed = recent.find((each) => countEqual(recent, each) >= view.quorum);
     if (agreed) this.#accept(agreed.page);
     else if (this.#count("forbidden") >= view.quorum) this.#fail(forbidden());
-    else if (this.#count("unsupported") >= view.blocking) this.#fail(unsupported());
     else if (isFirst && this.#firstInstances.size === view.quorum) this.#askLagging();
   }
 
@@ -203,10 +195,10 @@ class Poll<Q, P> {
   #voteOf(answer: MemberAnswer): Vote<P> {
     if (answer.problem !== null) {
       const { problem, cause } = answer;
-      return { type: cause === "refused" ? "forbidden" : cause === "unsupported" ? "unsupported" : "none", problem };
+      return { type: cause === "refused" ? "forbidden" : "none", problem };
     }
     if (answer.status === 403) return { type: "forbidden", problem: "refuses this key" };
-    if (answer.status === 404) return { type: "unsupported", problem: "runs an older release" };
+    if (answer.status === 404) return { type: "none", problem: "runs a release that is too old" };
     if (answer.status === 503) return { type: "none", problem: "is not ready" };
     const body = answer.status === 200 ? decoded(() => this.#decode(answer.body)) : null;
     if (body === null || isRejection(body)) return { type: "none", problem: "sent an unexpected response" };
@@ -233,7 +225,6 @@ class Poll<Q, P> {
     const onlyLags = pages.some((vote) => countEqual(pages, vote) >= need);
     const counted = onlyLags ? this.#recent() : pages;
     const have = Math.max(0, ...counted.map((vote) => countEqual(counted, vote)));
-    if (have + this.#count("unsupported") >= need) return unsupported();
     const problems = members.flatMap(({ id }) => {
       const vote = this.#votes.get(id);
       if (vote?.type !== "page") return [`; replica ${id}: ${vote?.problem ?? "no answer in time"}`];
@@ -271,10 +262,4 @@ function forbidden(): QuorateError {
   const message =
     "this key does not have permission to read this data; use an administrator's key, or that of a client that may read every key";
   return new QuorateError("NOT_PERMITTED", message);
-}
-
-function unsupported(): QuorateError {
-  const message =
-    "too many replicas run an older release, which does not support this request; install this release on them";
-  return new QuorateError("REFUSED", message, { reason: OLDER_RELEASE });
 }

@@ -29,9 +29,7 @@ import {
   type Present,
   rangesIn,
 } from "../review/present.ts";
-import { STATUS, statusIn } from "./absence.ts";
-import { OLDER_RELEASE } from "./equal-answers.ts";
-import { estimateUsage, type OlderSources, readStatuses } from "./older-usage.ts";
+import { type AbsenceSources, STATUS, statusIn } from "./absence.ts";
 import type { GovernanceReads } from "./reads.ts";
 import { median } from "./settling.ts";
 
@@ -40,7 +38,7 @@ const REMOVAL_AGE_MS_MAX = PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX;
 
 export type PresentSources = UsageSources & {
   readonly crypto: Crypto;
-  readonly reads: Pick<GovernanceReads, "access" | "log">;
+  readonly reads: Pick<GovernanceReads, "access" | "log" | "present">;
 };
 
 /** Turns a failed read into null, unless the caller aborted it. */
@@ -102,37 +100,32 @@ export async function readPresent(
   };
 }
 
-export interface UsageSources extends OlderSources {
-  readonly reads: Pick<GovernanceReads, "usage" | "present">;
+type StatusSources = Pick<AbsenceSources, "members" | "known">;
+
+export interface UsageSources extends StatusSources {
+  readonly reads: Pick<GovernanceReads, "usage">;
 }
 
 /**
- * `clients` are the ids, in hex, of the clients that the steps rename. Null if the replicas are too old for the read
- * and their status has no usage, as below level 7. @throws QuorateError the errors of `equalAnswer`
+ * `clients` are the ids, in hex, of the clients that the steps rename.
+ * @throws QuorateError the errors of `equalAnswer`
  */
 export async function readUsage(
-  sources: UsageSources,
+  sources: Pick<UsageSources, "reads">,
   clients: readonly string[],
   wait: CallOptions,
-): Promise<ClusterUsage | null> {
+): Promise<ClusterUsage> {
   const asked = [...new Set(clients)];
-  const exact = await sources.reads
-    .usage({ clients: asked.slice(0, HOLDERS_MAX).map(fromHex) }, wait)
-    .catch((error: unknown) => {
-      if (error instanceof QuorateError && error.detail.reason === OLDER_RELEASE) return null;
-      throw error;
-    });
-  const page = exact ?? (await estimateUsage(sources, wait));
-  const isExact = exact !== null && asked.length <= HOLDERS_MAX;
-  return page && { ...page, quotas: new Map(page.quotas.map(({ party, bytes }) => [party, bytes])), isExact };
+  const page = await sources.reads.usage({ clients: asked.slice(0, HOLDERS_MAX).map(fromHex) }, wait);
+  const isExact = asked.length <= HOLDERS_MAX;
+  return { ...page, quotas: new Map(page.quotas.map(({ party, bytes }) => [party, bytes])), isExact };
 }
 
 /** Null if fewer than a quorum report it. */
-export async function readHistory(sources: OlderSources): Promise<PresentHistory | null> {
-  const view = sources.known().chain.newest;
-  const all = (await readStatuses(sources)).flatMap(({ revision, history }) =>
-    history ? [{ revision, ...history }] : [],
-  );
+export async function readHistory({ known, members }: StatusSources): Promise<PresentHistory | null> {
+  const view = reachedView(known());
+  const statuses = await Promise.all(view.members.map(async (member) => statusIn(await members.ask(member, STATUS))));
+  const all = statuses.flatMap((status) => (status?.history ? [{ revision: status.revision, ...status.history }] : []));
   if (all.length < view.quorum) return null;
   const revisions = all.map(({ revision }) => Number(revision));
   const limit = (name: keyof Retention): number => median(all.map(({ most }) => most[name]));
@@ -144,7 +137,7 @@ export async function readHistory(sources: OlderSources): Promise<PresentHistory
 }
 
 /** The median of the first quorum that reports it, so that a dead member delays no grant; null without a quorum. */
-function readClientLimit({ known, members }: OlderSources): Promise<number | null> {
+function readClientLimit({ known, members }: StatusSources): Promise<number | null> {
   const view = reachedView(known());
   const limits: number[] = [];
   return new Promise((resolve, reject) => {

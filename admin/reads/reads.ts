@@ -9,7 +9,6 @@ import type { CallOptions } from "../../client/base/kv-types.ts";
 import type { Session, WaitOptions } from "../../client/session/session.ts";
 import { bytesOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   PRESENT_READ,
@@ -21,7 +20,6 @@ import {
   STANDING_READ,
   STANDING_STATEMENTS_MAX,
   type Verdict,
-  WHOLE_RECORD_READ,
 } from "../../protocol/governance/reads.ts";
 import { decodeRecordEntry, type RecordEntry, subjectOf } from "../../protocol/governance/record.ts";
 import { USAGE_READ, type UsagePage, type UsageQuestion } from "../../protocol/governance/usage-read.ts";
@@ -156,7 +154,6 @@ export class GovernanceReads {
         "limit must be a positive integer, and before must be an instance number",
       );
     }
-    const { level } = await this.standing([], options);
     const found: LogEntry[] = [];
     /** The instance at which the page ends; 0 until `limit` entries are found. */
     const lastInstance = (): number => found[limit - 1]?.instance ?? 0;
@@ -165,7 +162,7 @@ export class GovernanceReads {
     while (position !== null && (found.at(-1)?.instance ?? 0) >= lastInstance()) {
       const count = Math.min(limit + 1, RECORD_PAGE_MAX);
       const page: { entries: Uint8Array[]; position: number | null; cut: boolean; late: boolean } = await this.#read(
-        level >= SINCE.rules ? WHOLE_RECORD_READ : RECORD_READ,
+        RECORD_READ,
         { instance: before, position, count },
         options,
       );

@@ -32,7 +32,7 @@ export interface StatusReport {
 }
 
 /**
- * Why something could not be read from a quorum. `release`: too many replicas are too old. `unknown`: no such proposal.
+ * Why something could not be read from a quorum. `unknown`: no such proposal.
  */
 export interface ReadProblem {
   readonly cause: "rights" | "quorum" | "unknown" | "other";
@@ -56,7 +56,7 @@ export interface Parties {
   })[];
   readonly administrators: readonly Named[];
   readonly threshold: number;
-  /** False until a quorum has reported the names. Always false below level 6. */
+  /** False until a quorum has reported the names. */
   readonly knowsNames: boolean;
 }
 

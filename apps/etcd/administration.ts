@@ -3,8 +3,8 @@
  * only member, because etcd's clients cannot connect to replicas.
  */
 
+import { crc32 } from "node:zlib";
 import type Long from "long";
-import { crc32 } from "../../platform/crc32.ts";
 import { encodeStoreResult, type StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
 import { badTransferee, codeOf, EtcdError, status } from "./errors.ts";

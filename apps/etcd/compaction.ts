@@ -47,8 +47,6 @@ export class Compaction {
   readonly #clock: Clock;
   /** The last known compaction. The replicas keep older revisions for a few more seconds. */
   #compacted = -1;
-  /** When the cluster's level was last too low for the compaction mark. */
-  #markMissingMs = Number.NEGATIVE_INFINITY;
   #polledMs = Number.NEGATIVE_INFINITY;
   #filling: Promise<void> | null = null;
 
@@ -69,23 +67,11 @@ export class Compaction {
   /** Learns of compactions through other API servers, and returns the newest revision. @throws QuorateError */
   async refresh(options: ReadOptions = {}): Promise<number> {
     // A single replica could report a false mark.
-    const result = options.serializable ? null : await this.#ifMarked(() => this.#store.read(MARK, options));
-    if (result === null) return (await this.#store.history(options)).revision;
+    if (options.serializable) return (await this.#store.history(options)).revision;
+    const result = await this.#store.read(MARK, options);
     if (result.type !== "compactionMark") throw refusal(result);
     this.#compacted = Math.max(this.#compacted, result.mark ?? -1);
     return result.revision;
-  }
-
-  /** Null if the cluster's level has no compaction mark. */
-  async #ifMarked(send: () => Promise<StoreResult>): Promise<StoreResult | null> {
-    if (this.#clock.monotonicMs() < this.#markMissingMs + POLL_EVERY_MS) return null;
-    try {
-      return await send();
-    } catch (error) {
-      if (codeOf(error) !== "LEVEL_TOO_LOW") throw error;
-      this.#markMissingMs = this.#clock.monotonicMs();
-      return null;
-    }
   }
 
   /** Deletes the history before `revision`. @throws QuorateError, EtcdError */
@@ -94,9 +80,7 @@ export class Compaction {
     const history = await this.#store.history();
     if (revision > history.revision) throw futureRevision();
     const oldest = revision > 0 && (await this.#changesAt(revision)) <= KEPT_CHANGES_MAX ? revision - 1 : revision;
-    const result =
-      (await this.#ifMarked(() => this.#store.write({ type: "markCompaction", mark: revision, revision: oldest }))) ??
-      (await this.#store.write({ type: "compact", revision: oldest }));
+    const result = await this.#store.write({ type: "markCompaction", mark: revision, revision: oldest });
     if (result.type === "compactionMark") throw compacted();
     if (result.type !== "compacted" && !(await this.#isLeftToRetention(result))) throw refusal(result);
     if ((result.type === "compacted" ? result : history).oldest > oldest) throw compacted();
@@ -154,13 +138,11 @@ export class Compaction {
     const put = { type: "put", key: FILLER, value: EMPTY, ifRevision: null } as const;
     const remove = { type: "delete", key: FILLER, ifRevision: null } as const;
     try {
-      // Putting and deleting the same key needs nested transactions and level 4.
+      // Putting and deleting the same key needs nested transactions.
       const result = await this.#store.write(together(together(put), together(remove)));
       if (result.type !== "txn") throw refusal(result);
     } catch (error) {
-      const code = codeOf(error) ?? "";
-      if (code === "DUPLICATE_KEY") for (const command of [put, remove]) await this.#store.write(command);
-      else if (!["NOT_PERMITTED", "STORAGE_FULL", "MEMORY_FULL", "REFUSED"].includes(code)) throw error;
+      if (!["NOT_PERMITTED", "STORAGE_FULL", "MEMORY_FULL", "REFUSED"].includes(codeOf(error) ?? "")) throw error;
     }
   }
 

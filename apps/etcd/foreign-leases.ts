@@ -7,7 +7,6 @@ import { prefixEndBytes, sameBytes } from "../../protocol/base/bytes.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import { reportsSharedLease } from "../../protocol/store/refusal-messages.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
-import { codeOf } from "./errors.ts";
 import { leaseBytes } from "./numbers.ts";
 import { as, type Store } from "./store.ts";
 
@@ -32,21 +31,16 @@ export async function foreignLease(store: Store, ID: Long, withKeys: boolean): P
   const list = await store.repeat({ type: "leases", after: leaseBytes(ID.subtract(1)) });
   const listed = list.type === "leases" ? list.leases.find((lease) => sameBytes(lease.id, id)) : undefined;
   if (listed && !withKeys) return { ...listed, keys: [] };
-  try {
-    const { revision } = await store.history();
-    const keys: Uint8Array[] = [];
-    for await (const key of readableKeys(store, id, revision)) {
-      keys.push(key);
-      if (!withKeys) break;
-    }
-    if (listed) return { ...listed, keys };
-    if (!keys[0]) return null;
-    const { leftMs } = as("timeLeft", await store.repeat({ type: "timeLeft", key: keys[0], revision }));
-    return { leftMs, seconds: Math.ceil(leftMs / 1_000), keys: withKeys ? keys : [] };
-  } catch (error) {
-    if (codeOf(error) === "LEVEL_TOO_LOW") return null;
-    throw error;
+  const { revision } = await store.history();
+  const keys: Uint8Array[] = [];
+  for await (const key of readableKeys(store, id, revision)) {
+    keys.push(key);
+    if (!withKeys) break;
   }
+  if (listed) return { ...listed, keys };
+  if (!keys[0]) return null;
+  const { leftMs } = as("timeLeft", await store.repeat({ type: "timeLeft", key: keys[0], revision }));
+  return { leftMs, seconds: Math.ceil(leftMs / 1_000), keys: withKeys ? keys : [] };
 }
 
 async function* readableKeys(store: Store, lease: Uint8Array, revision: number): AsyncGenerator<Uint8Array> {

@@ -38,9 +38,8 @@ export async function grantLease(
   if (ttl > LEASE_SECONDS_MAX) throw leaseTooLong();
   // As in etcd, a TTL below the minimum is raised.
   const seconds = Math.max(ttl, LEASE_SECONDS_MIN);
-  const granted = id.isZero()
-    ? await store.granting.grant(seconds, (command) => store.write(command, options))
-    : as("leaseGranted", await store.write({ type: "grantLease", id: leaseBytes(id), seconds }, options));
+  const command = { type: "grantLease", id: id.isZero() ? null : leaseBytes(id), seconds } as const;
+  const granted = as("leaseGranted", await store.write(command, options));
   return { ID: leaseNumber(granted.id), TTL: granted.seconds };
 }
 

@@ -2,7 +2,6 @@
  * The API server's connection to the cluster. Every answer comes from a quorum of replicas, except for `serializable`
  * reads and `readPast`. The calls of one pass of the event loop share a request.
  */
-import { randomBytes } from "node:crypto";
 import Long from "long";
 import type { RequestId } from "../../client/base/errors.ts";
 import type { Clock } from "../../client/base/ports.ts";
@@ -11,7 +10,6 @@ import { Commands } from "../../client/commands/commands.ts";
 import { isKeyRefused } from "../../client/connections/refused-key.ts";
 import { CLOCK_TOLERANCE_MS, type ReplicaState } from "../../client/connections/replicas.ts";
 import type { Kv } from "../../client/kv/kv.ts";
-import { LeaseGranting } from "../../client/leases/lease-granting.ts";
 import { outlast } from "../../client/locking/predecessor.ts";
 import type { Queued } from "../../client/locking/queue.ts";
 import { withOutcome } from "../../client/requests/failures.ts";
@@ -54,7 +52,6 @@ export class Store {
   readonly memberId: Long;
   readonly watches: WatchConnections;
   readonly compaction: Compaction;
-  readonly granting = new LeaseGranting(randomBytes);
   readonly previous = new PreviousEntries(async (key, revision) => {
     const options = { timeoutMs: Number.POSITIVE_INFINITY };
     return as("entryAt", await this.read({ type: "getAt", key, revision }, options)).entry;
@@ -219,7 +216,7 @@ export class Store {
     return as("pageAt", await this.read({ type: "rangeAt", ...page }, options)).revision;
   }
 
-  /** @throws QuorateError LEVEL_TOO_LOW below level 7, and others */
+  /** @throws QuorateError */
   async readablePrefixes(): Promise<readonly Uint8Array[]> {
     return (await this.#kv.whoami()).read;
   }

@@ -76,7 +76,7 @@ function handshake(): Record<string, string> {
         u32(0, "replica id"),
         u32(0, "the replica's view id"),
         fixed(nonce.subarray(0, 16), "*nonce:* random"),
-        u8(2, "*nonce:* 2 if the replica can encrypt"),
+        u8(2, "*nonce:* 2, which means that the replica encrypts"),
         fixed(u53(example.timeMs).bytes.subarray(1), "*nonce:* the cluster's time, in ms since 1970"),
         fixed(
           check.slice(0, 8),

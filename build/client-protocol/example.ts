@@ -90,13 +90,10 @@ export function keyFor(purpose: Purpose, theirs: Identity = gateway): MacKey {
 
 // ---- the handshake with replica 0
 
-export const nonce = nonceAt({ ...crypto, random: (length) => filled(0xaa, length) }, cluster, {
-  timeMs,
-  encrypts: true,
-});
+export const nonce = nonceAt({ ...crypto, random: (length) => filled(0xaa, length) }, cluster, timeMs);
 export const hello = encodeHello({ cluster, replica: 0, view: 0, nonce });
 export const prologue = handshakePrologue(cluster, hello);
-export const authInput = authStatement({ cluster, replica: 0, nonce, client: clientId, session, encrypted: true });
+export const authInput = authStatement({ cluster, replica: 0, nonce, client: clientId, session });
 export const authMac = crypto.mac(keyFor("connect"), authInput);
 export const auth = encodeAuth({ keys: clientKeys, session, mac: authMac, signature: null });
 const noise = { pattern: NOISE_NK, prologue };

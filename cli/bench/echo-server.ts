@@ -21,7 +21,6 @@ const gateway = await openGateway({
   listen: { host: "127.0.0.1", port: 0 },
   events: {
     admit: () => true,
-    admitPlain: () => true,
     hasExpired: () => false,
     accountOf: (client) => client,
     administers: () => false,
@@ -29,10 +28,9 @@ const gateway = await openGateway({
     addresses: () => null,
     collector: () => null,
     serves: () => true,
-    sealed: null,
-    onRepeat: null,
-    onUpload: null,
-    // The gateway offers encryption only if its HELLO carries the time.
+    sealed: async () => null,
+    onRepeat: () => {},
+    onUpload: () => {},
     timeMs: () => Date.now(),
     onRequest: (connection, envelope, request) => connection.send(replyTo(envelope, request)),
     onAuthenticated: () => {},

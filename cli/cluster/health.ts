@@ -40,7 +40,6 @@ export function listAbsences(cluster: ClusterStatus, reached: number): string[] 
   const isolated = cutOff(cluster.replicas, cluster);
   return cluster.replicas.flatMap(({ replica, status, problem }) => {
     if (!status) return printableText(`replica ${replica} gives no status (${problem})`);
-    // The first release reports no state.
     const { state = "voting" } = status;
     if (state !== "voting" || !isVoting(status)) return printableText(`replica ${replica} does not vote (${state})`);
     if (isolated.includes(replica)) return `replica ${replica} reaches too few others`;

@@ -23,7 +23,7 @@ const NOOP = { type: "noop", payload: EMPTY, replyBytes: 8 } as const;
 /** Bounds the reads if the replicas never agree, as after a split. */
 const COMPARISONS_MAX = 16;
 const FEW_REPORTS = "too few replicas report that they vote";
-const UNKNOWN_SERVICE = "too few replicas report their service; releases up to 0.7.0 do so only from level 2 on";
+const UNKNOWN_SERVICE = "too few replicas report their service";
 const NO_ANSWER = "no usable answer in time; try a longer --timeout";
 const NO_CONNECTION = "cannot connect as a client; specify a client key with --identity, or a longer --timeout";
 const NO_RIGHTS = "this key may not read all keys; specify another with --identity";

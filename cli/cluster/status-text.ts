@@ -7,7 +7,7 @@ import { isVoting } from "../../admin/members/serving.ts";
 import { SPLIT_TEXT, showsSplit } from "../../admin/members/split.ts";
 import { SHORT_ID_DIGITS } from "../../admin/review/rivals.ts";
 import { versionText } from "../../platform/version.ts";
-import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { type Mode, reachableOf } from "../../protocol/ordering/view.ts";
@@ -223,7 +223,7 @@ function wideCells({ checkpoints, log, disk, watches }: ReportedStatus): string[
   ];
 }
 
-/** One line for each confirmed instance. Older releases report none, and are left out. */
+/** One line for each confirmed instance. */
 function confirmationLines({ replicas }: ClusterStatus, nowMs: number): string[] {
   const reports = replicas.flatMap(({ replica, status }) => {
     const confirmed = status?.checkpoints?.confirmed;
@@ -340,16 +340,12 @@ function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
   const others = present ? `, ${times.get(present.leader)} with the current leader, replica ${leader}` : "";
   const stays =
     leader === quickest ? "; it is already the leader" : present && !gains ? "; a move would gain little" : "";
-  const first =
-    (levelOf(cluster) ?? SINCE.leaderMove) < SINCE.leaderMove
-      ? ` (after kv view upgrade${cluster.needsProposals ? " --propose" : ""})`
-      : "";
   const doubt = moveTo === null ? `, if you trust replica ${quickest} not to fake slow links` : "";
   const command = `kv leader move ${moveTo ?? quickest}${cluster.needsProposals ? " --propose" : ""}`;
   return [
     `quickest leader: replica ${quickest} (network time per put: about ${times.get(quickest)}${others})${stays}`,
     ...(wide ? [`with each leader: ${[...times].map(([id, time]) => `replica ${id} ${time}`).join(", ")}`] : []),
-    ...(gains ? [`for faster writes${first}${doubt}: ${command}`] : []),
+    ...(gains ? [`for faster writes${doubt}: ${command}`] : []),
   ];
 }
 

@@ -6,12 +6,13 @@ import { readFileSync, statSync } from "node:fs";
 import { Command, Option } from "commander";
 import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
 import { loadEtcd } from "../../apps/etcd/index.ts";
+import { levelTooLow } from "../../client/base/results.ts";
 import { newestFile } from "../../client/files/known-cluster.ts";
 import { refuseReadable } from "../../platform/key-file-access.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { isLoopback } from "../../platform/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
+import { LEVEL_SUPPORTED_MIN } from "../../protocol/base/levels.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
 import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
@@ -156,11 +157,7 @@ async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
 
 /** Runs until a signal. @throws QuorateError LEVEL_TOO_LOW, PORT_IN_USE */
 async function serve(kv: BytesKv, options: ApiServerOptions, io: Io, asked: AbortSignal): Promise<void> {
-  const level = await kv.level();
-  if (level < SINCE.store) {
-    const message = `the cluster is below level ${SINCE.store}, which the etcd API needs; raise it with kv view upgrade`;
-    throw new QuorateError("LEVEL_TOO_LOW", message, { needed: SINCE.store });
-  }
+  if ((await kv.level()) < LEVEL_SUPPORTED_MIN) throw levelTooLow(LEVEL_SUPPORTED_MIN);
   const { serveEtcd, collectLessOften } = await loadEtcd();
   collectLessOften();
   const apiServer = await serveEtcd(kv, options).catch((error: unknown) => {

@@ -44,7 +44,7 @@ export function consistencyOption(): Option {
 }
 
 export function stampsOption(): Option {
-  return new Option("--stamps", "also show when and by which client it was written (needs level 6)");
+  return new Option("--stamps", "also show when and by which client it was written");
 }
 
 export function ownerOption(): Option {
@@ -75,7 +75,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
           `${MIRROR_NOTES}`,
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires, except from a mirror; level 6 and later add ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires, except from a mirror; also ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
         examples: [
           "kv get greeting",
           "kv get greeting --stamps",

@@ -48,7 +48,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
         json:
           'one line per version, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
           '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
-          `level 6 and later add ${STAMP_FIELDS}`,
+          `also ${STAMP_FIELDS}`,
         examples: ["kv history greeting", "kv history greeting --stamps", "kv history greeting --limit 10 -o table"],
       }),
     )

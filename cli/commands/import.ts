@@ -129,7 +129,7 @@ export function importCommand(io: Io): Command {
           "keys with a lease, unless you give --ttl or --keep-ttl; a different value for one is refused (exit code 2).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
-          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. Unless the cluster is new\n" +
+          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights. Unless the cluster is new\n" +
           "or has been raised already, it also needs --delete-history; the input is then read to its end first, and a pipe must fit in memory.",
         json:
           '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
@@ -337,7 +337,7 @@ export function exportCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "All records are read at one revision, even while clients are writing. Below level 2 (kv status shows the level), the file may\n" +
+          "All records are read at one revision, even while clients are writing. If a very old cluster has no history yet, the file may\n" +
           "contain only some of the concurrent writes, so stop the writers first.\n" +
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-ttl TIME or --leased-keys permanent.\n' +

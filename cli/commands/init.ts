@@ -120,14 +120,8 @@ export function addClusterOptions(command: Command): Command {
       }),
     )
     .addOption(
-      number(
-        "--level <level>",
-        "cluster level; use 0 if some replicas run the first release, which supports only level 0 (default: newest)",
-        {
-          min: 0,
-          max: LEVEL_NEWEST,
-        },
-      ),
+      // For tests, which need clusters at the levels of stored data.
+      number("--level <level>", "the cluster's level", { min: 0, max: LEVEL_NEWEST }).hideHelp(),
     )
     .addOption(
       new Option(

@@ -32,7 +32,7 @@ function moveCommand(io: Io): Command {
         notes:
           "The command exits once the replica has become the leader. It remains the leader until it fails or stops, or the membership\n" +
           "changes. If it is down or far behind, the current leader stays and the exit code is 3. A move needs as many administrator\n" +
-          "signatures as any other change, so parties use --propose. The command needs level 6 (kv view upgrade), and is rejected in\n" +
+          "signatures as any other change, so parties use --propose. The command is rejected in\n" +
           "clusters with leader rotation.",
         json: `{"leader":1,"previous":0 or null}; ${PROPOSED_JSON}`,
         examples: ["kv leader move 1", "kv leader move 0 -o json"],

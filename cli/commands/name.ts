@@ -31,7 +31,7 @@ export function nameCommand(io: Io): Command {
     .addHelpText(
       "after",
       helpTail({
-        notes: "A name is PARTY or PARTY/LABEL. All keys with the same PARTY belong to one party. Names need level 6.",
+        notes: "A name is PARTY or PARTY/LABEL. All keys with the same PARTY belong to one party.",
         examples: ["kv name list", "kv name set 0=alice 1=bob"],
       }),
     )

@@ -34,9 +34,7 @@ interface PartyOptions extends ProposeOptions {
 const JOINS =
   "The new party runs kv party init --join, starts kv-server, and sends its party file. Each approver confirms the keys in the\n" +
   "proposal with that party. The last approval waits until the new replica has fetched the state.";
-const LEAVES =
-  "The party's named clients lose their rights. Below level 7, this affects only clients that exist when you run this command.\n" +
-  "Unnamed clients are listed and keep their rights.";
+const LEAVES = "The party's named clients lose their rights.\n" + "Unnamed clients are listed and keep their rights.";
 
 function partyChange(name: string, description: string, help: { notes: string; examples: string[] }): Command {
   const threshold = new Option(
@@ -65,15 +63,14 @@ function withJoining(command: Command): Command {
 const lowerCase = (word: string): string => word.toLowerCase();
 
 function successorOption(): Option {
-  return new Option(
-    "--successor <party>",
-    "the party that will own its keys (needs level 8; default: they have no owner)",
-  ).argParser(lowerCase);
+  return new Option("--successor <party>", "the party that will own its keys (default: they have no owner)").argParser(
+    lowerCase,
+  );
 }
 
 function successorCommand(io: Io): Command {
   return withJointOptions(new Command("successor"))
-    .description("give the keys of a removed party to another party (needs level 8)")
+    .description("give the keys of a removed party to another party")
     .argument("<name>", "the removed party", lowerCase)
     .argument("[successor]", "the party that will own its keys and leases", lowerCase)
     .option("--none", "delete the party's successor, so that its keys have no owner")
@@ -81,7 +78,7 @@ function successorCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "No key is rewritten. A key counts towards the successor's quota once the successor writes it (below level 9: at once). To write them, its clients need the usual rights.",
+          "No key is rewritten. A key counts towards the successor's quota once the successor writes it. To write them, its clients need the usual rights.",
         json: `{"applied":true,"steps":[…]}; ${PROPOSED_JSON}`,
         examples: ["kv party successor dave alice --propose"],
       }),

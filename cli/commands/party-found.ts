@@ -31,7 +31,7 @@ export function foundCommand(io: Io): Command {
         ["own", "all", "none", "open"],
       ),
     )
-    .option("--quota <size>", "the default quota of each party, such as 1GiB; needs level 7", parseSize)
+    .option("--quota <size>", "the default quota of each party, such as 1GiB", parseSize)
     .option("--no-quota", "let each party store any amount; several parties must choose this or --quota")
     .addOption(
       number("--level <level>", "accept this lower level, which an older party file causes", {

@@ -48,8 +48,8 @@ export function rangeCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. Below level 2 (kv status\n" +
-          "shows the level), the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
+          "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. If a very old cluster has no\n" +
+          "history yet, the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
           "tab and with control characters escaped. --stamps adds the time and writer after the key, and --owner the owner.\n" +
           `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
         json:

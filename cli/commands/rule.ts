@@ -70,7 +70,7 @@ export function ruleCommand(io: Io): Command {
       submitJoint(io, command, { type: "quota", party, bytes: size === "none" ? null : size }),
     );
   return new Command("rule")
-    .description("manage prefix rules and party quotas (needs level 7)")
+    .description("manage prefix rules and party quotas")
     .addHelpText("after", helpTail({ examples: ["kv rule list", "kv rule set names/ owned --shared --propose"] }))
     .addCommand(set)
     .addCommand(remove)

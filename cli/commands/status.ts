@@ -103,8 +103,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "STATE is ACCUSED if f+1 replicas saw the member lie, or it gave a wrong answer to one of this command's own reads.\n" +
           "A dispute between two members accuses neither. A warning says if those reads were incomplete.\n" +
           "A line that begins with SPLIT says that the replicas' states differ, and no quorum agrees.\n" +
-          "Lines below the table show the replicas' versions and commits, alarms, recovery progress, how much history is retained\n" +
-          "(level 2 and above), the shortest and longest round trip between replicas (all of them with -o table), and which replicas\n" +
+          "Lines below the table show the replicas' versions and commits, alarms, recovery progress, how much history is retained,\n" +
+          "the shortest and longest round trip between replicas (all of them with -o table), and which replicas\n" +
           "keep the tree of each mirrored prefix. Without --watch, pending proposals are listed if your key can read them.\n" +
           "One line says when a quorum last confirmed each replica's state, which happens every few minutes while there are writes.\n" +
           "Another line names the quickest leader, and the command to move the leader there if that saves at least 10% and 5 ms. The\n" +

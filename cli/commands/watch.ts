@@ -84,7 +84,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
         json:
           'one line per change, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
           '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
-          `level 6 and later add ${STAMP_FIELDS}; with --initial, one {"type":"progress","revision":"14"} follows the existing keys`,
+          `also ${STAMP_FIELDS}; with --initial, one {"type":"progress","revision":"14"} follows the existing keys`,
         examples: [
           "kv watch --prefix user/",
           "kv watch --prefix config/ --initial",

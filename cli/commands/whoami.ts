@@ -13,7 +13,7 @@ import { inheritedText, ruleJson } from "./rule.ts";
 
 export function whoamiCommand(io: Io): Command {
   return new Command("whoami")
-    .description("show this client's name, party, rights and quota (needs level 7)")
+    .description("show this client's name, party, rights and quota")
     .addHelpText(
       "after",
       helpTail({

@@ -41,8 +41,6 @@ const REVISION_STEP = 1_000_000_000;
 const HISTORY_AT_RISK =
   "raising the revision above etcd's would delete the cluster's history; add --delete-history to allow that, or --keep-revision, and then restart the programs that were watching etcd";
 
-const nullBelowLevel = (error: QuorateError) => (error.code === "LEVEL_TOO_LOW" ? null : Promise.reject(error));
-
 /** `gap` says what the import would miss. @throws LineError */
 export function requireAccepted(gap: string, { allowIncomplete }: Acceptance): void {
   if (!allowIncomplete) throw new LineError(`${gap}; to accept an incomplete import, add --allow-incomplete`);
@@ -105,8 +103,7 @@ export class Arrival {
    */
   async #risksHistory(): Promise<boolean> {
     if (this.#wantedBegin <= this.#begin) return false;
-    const history = await this.#kv.historyState().catch(nullBelowLevel);
-    if (history === null) return true;
+    const history = await this.#kv.historyState();
     if (history.oldest >= this.#wantedBegin) {
       this.#begin = this.#wantedBegin;
       return false;
@@ -156,7 +153,7 @@ export class Arrival {
     const isReserved = ({ key }: T): boolean =>
       isPolicyOrSuccessorKey(latin1(key)) || latin1(key).startsWith(OFFER_PREFIX);
     for (const { key } of records.filter(isReserved)) found.add(key);
-    if (found.count > 0) this.#hasPolicy ??= (await this.#kv.whoami().catch(nullBelowLevel))?.hasPolicy === true;
+    if (found.count > 0) this.#hasPolicy ??= (await this.#kv.whoami()).hasPolicy;
     return this.#hasPolicy ? records.filter((record) => !isReserved(record)) : records;
   }
 

@@ -34,7 +34,6 @@ function cutLinks(port: number): ListeningLinks {
     traffic: () => ({ sentBytes: 0, receivedBytes: 0, windowBytes: null }),
     connected: () => [],
     knows: () => false,
-    requireEncryption: () => {},
     queuedBytes: () => 0,
     close: async () => {},
   };
@@ -73,7 +72,6 @@ function lyingLinks(inner: ListeningLinks, { identity, cluster }: ServerConfig):
     traffic: (peer) => inner.traffic(peer),
     connected: () => inner.connected(),
     knows: (peer, type) => inner.knows(peer, type),
-    requireEncryption: () => inner.requireEncryption(),
     queuedBytes: (peer) => inner.queuedBytes(peer),
     close: () => inner.close(),
   };

@@ -113,7 +113,7 @@ async function writeFiles(directory: string, options: NewCluster): Promise<Clust
   for (const [replica, identity] of replicas.entries()) {
     const home = join(directory, `replica-${replica}`);
     mkdirSync(home, { mode: 0o700 });
-    writeFileSync(join(home, "node.yaml"), nodeFileText(replica, to, options.mirrored), { mode: 0o600 });
+    writeFileSync(join(home, "node.yaml"), nodeFileText(replica, options.mirrored), { mode: 0o600 });
     writeKey(join(home, "replica.key"), "replica", identity);
     const data = join(home, "data");
     await prepareDataDirectory({ directory: data, clusterId: file.clusterId });
@@ -166,15 +166,14 @@ function clusterFileOf(
   };
 }
 
-/** At level 0, omits the `admin` setting, which the oldest releases reject. */
-function nodeFileText(replica: number, level: number, mirrored: NewCluster["mirrored"]): string {
+function nodeFileText(replica: number, mirrored: NewCluster["mirrored"]): string {
   const file: NodeFile = {
     format: 1,
     replica,
     cluster: "../cluster.json",
     keyFile: "replica.key",
     dataDir: "data",
-    ...(level > FOUNDING_LEVEL ? { admin: { access: "local" } } : {}),
+    admin: { access: "local" },
     logLevel: "info",
     requestTimeoutMs: 1_000,
     ...(mirrored ? { mirrored: [...mirrored] } : {}),

@@ -44,7 +44,6 @@ export async function revokeOwnClient(
     await ask(io, [`this permanently revokes ${which} of ${me.party}: ${effect}`]);
   }
   await withKv(globals, io, async (kv) => {
-    // Below level 8 another main client cannot be revoked this way.
     await Promise.all(ids.filter((id) => id !== me.id).map((id) => kv.revokeClient(id)));
     for (const key of await offeredBy(kv, ids))
       writeErr(io, `warning: its offer of ${key} remains open; to delete it, run kv offer KEY --cancel\n`);

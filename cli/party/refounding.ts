@@ -4,7 +4,6 @@
  * bytes.
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import { CLIENTS_DEFAULT, CLIENTS_MAX, GRANT_PREFIXES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -19,7 +18,7 @@ import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { exceedsDefaultRetention } from "../input/protections.ts";
 import type { Foundable } from "../snapshot/foundable.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type FoundOptions, type InheritedSettings, RULES_LEVEL } from "./settings.ts";
+import type { FoundOptions, InheritedSettings } from "./settings.ts";
 
 export interface Refounding extends Foundable {
   readonly file: string;
@@ -39,13 +38,9 @@ export function refoundingOf(
   parties: readonly Party[],
 ): Refounding {
   refuseOldKeys(old, parties);
-  const { grants, rules, clients: listed } = old.contents;
+  const { grants, clients: listed } = old.contents;
   const revoked = listed.filter(({ id }) => grants.isFinal(latin1(id))).map(({ id }) => hex(id));
   const isAdded = ({ id }: ListedClient): boolean => grants.parentOf(latin1(id)) !== null;
-  // Without support for rules, the charter must be identical to the one that earlier releases write.
-  const hasRules = parties.every(({ file }) => file.level >= SINCE.rules);
-  if (!hasRules && (rules?.rules.length || rules?.quotas.length || (options.keep && listed.some(isAdded))))
-    throw usageError(`the snapshot has rules, quotas or added clients, which need ${RULES_LEVEL}`);
   const { clusterFile, view, instance, root, sha256 } = old.summary;
   const { clusterId, mode, faultModel = "plain", signedRequests } = clusterFile;
   const snapshot = {
@@ -59,15 +54,11 @@ export function refoundingOf(
   const { open, maxClients, history, clientsMustEncrypt } = old.contents.settings;
   const clients = options.clients ?? "own";
   // An open cluster keeps no names: it accepts revoked keys, which could then write as their former party.
-  const names = hasRules && clients !== "open" ? namesToKeep(old, null, new Set()) : [];
+  const names = clients !== "open" ? namesToKeep(old, null, new Set()) : [];
   const inCharter = { snapshot, formerNames: some(names) };
   const sorted = parties.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const limitedOf = (party: Party) => (options.clients || open ? [] : limitedClient(old, party));
   const limited = sorted.flatMap(limitedOf);
-  if (!hasRules && limited.length > 0) {
-    const why = `keeping the limits of the client of ${limited.map(({ name }) => name).join(", ")} needs ${RULES_LEVEL}`;
-    throw usageError(`${why}, or choose all parties' rights with --clients`);
-  }
   if (!options.keep) {
     const inherited = { ...always, maxClients: Math.max(Math.min(maxClients, CLIENTS_DEFAULT), parties.length) };
     const partyGrants = some(limited.map((client) => ({ grant: grantText(client) })));
@@ -91,7 +82,7 @@ export function refoundingOf(
     const handed = handedOver(old, party);
     return handed.length === 0 ? limitedOf(party) : handed.slice(options.clients ? 1 : 0);
   };
-  const ofParties = hasRules ? sorted.flatMap(inheritedBy).filter(stays) : [];
+  const ofParties = sorted.flatMap(inheritedBy).filter(stays);
   const keptClients = [...granted, ...ofParties];
   if (clients === "open" && keptClients.length > 0) {
     throw usageError("--clients open gives everyone all rights, so --keep cannot keep the grants; omit one of them");
@@ -100,7 +91,7 @@ export function refoundingOf(
     clients: keptClients.filter(({ type }) => type === "founding").map(({ id }) => hex(id)),
     grants: granted.flatMap((client) => (client.type === "granted" ? [grantText(client)] : [])),
     partyGrants: some(ofParties.map((client) => ({ grant: grantText(client), parent: client.parent }))),
-    finallyRevoked: some(clients === "open" || !hasRules ? [] : revoked),
+    finallyRevoked: some(clients === "open" ? [] : revoked),
     names: namesToKeep(old, open ? null : keptClients, dropped),
     history,
     clientsMustEncrypt,
@@ -194,10 +185,10 @@ function refuseOldKeys(
   parties: readonly Party[],
 ): void {
   const oldKeys = signingKeysIn(chain);
-  const stale = parties.find(({ name, file, replica, admin, client }) => {
+  const stale = parties.find(({ name, replica, admin, client }) => {
     const id = clientIdOf(nodeCrypto, client);
     // Reject a client key that was revoked or belonged to another party: it would inherit that key's data.
-    const isForeign = file.level >= SINCE.rules && (grants.isFinal(id) || partyOf(names.get(id) ?? name) !== name);
+    const isForeign = grants.isFinal(id) || partyOf(names.get(id) ?? name) !== name;
     return isForeign || [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey)));
   });
   if (!stale) return;

@@ -1,6 +1,6 @@
 /** Resolves a charter's settings: from the options, else from the snapshot's cluster, else the defaults. */
 
-import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, LEVEL_SUPPORTED_MIN } from "../../protocol/base/levels.ts";
 import { CLIENTS_DEFAULT } from "../../protocol/base/limits.ts";
 import type { CharterSettings } from "../../protocol/governance/charter.ts";
 import type { Party } from "../../protocol/governance/party-file.ts";
@@ -36,8 +36,6 @@ export interface FoundOptions {
   readonly mirrored?: readonly string[];
 }
 
-export const RULES_LEVEL = `level ${SINCE.rules}, but a party file supports only a lower level; recreate that file with a later release`;
-
 export type InheritedSettings = Partial<Omit<CharterSettings, "quotaBytes">>;
 
 /** @throws CommandExit (usage) */
@@ -49,9 +47,11 @@ export function settingsOf(
   const old = snapshot ?? {};
   const n = parties.length;
   const quotaBytes = options.quota === false ? undefined : options.quota;
+  const outdated = parties.find(({ file }) => file.level < LEVEL_SUPPORTED_MIN);
+  if (outdated)
+    throw usageError(`the party file of ${outdated.name} is from too old a release; recreate it with this one`);
   const level = Math.min(...parties.map(({ file }) => file.level));
   if (level > LEVEL_NEWEST) throw usageError(`the parties are at level ${level}, which needs a later release of kv`);
-  if (level < SINCE.rules && quotaBytes !== undefined) throw usageError(`--quota needs ${RULES_LEVEL}`);
   refuseLoweredLevel(parties, { level, asked: options.level, former: old.level ?? 0 });
   const mode = options.mode ?? old.mode ?? "bft";
   const f = options.faults ?? faultsTolerated({ n, mode });
@@ -75,7 +75,7 @@ export function settingsOf(
   }
   const clients = options.clients ?? old.clients ?? "own";
   // A snapshot brings its own quotas, or the lack of them.
-  if (options.quota === undefined && !snapshot && n > 1 && level >= SINCE.rules && clients !== "open") {
+  if (options.quota === undefined && !snapshot && n > 1 && clients !== "open") {
     const why = "without a quota, one party can fill every replica's disk and memory";
     throw usageError(`${why}; add --quota SIZE, such as 1GiB, or --no-quota`);
   }

@@ -7,7 +7,6 @@ import { systemClock } from "../../client/base/clock.ts";
 import { Commands } from "../../client/commands/commands.ts";
 import { type OwnerPolicy, readOwnerPolicy } from "../../client/commands/decoding.ts";
 import { WriterNames } from "../../client/commands/stamps.ts";
-import { op } from "../../client/kv/operations.ts";
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -39,30 +38,19 @@ export interface Standing {
 export async function standingOf(kv: BytesKv, changes: readonly Change[]): Promise<Standing> {
   const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency: "linearizable" });
   const policy = await readOwnerPolicy(commands, {});
-  const judge = policy.me && new Judge(kv, policy, policy.me);
+  const judge = new Judge(kv, policy, policy.me);
   const forbidden = new Map<Change, string>();
   for (const step of stepsOf(changes)) {
-    const objections = await (judge ? Promise.all(step.map((each) => judge.objectionTo(each))) : probeRights(kv, step));
+    const objections = await Promise.all(step.map((each) => judge.objectionTo(each)));
     for (const [at, why] of objections.entries()) if (why !== null) forbidden.set(step[at] as Change, why);
   }
   return {
     forbidden,
-    doubtful: judge?.doubtful ?? new Map(),
-    space: (await judge?.spaceFor(changes)) ?? null,
-    party: judge?.party ?? null,
+    doubtful: judge.doubtful,
+    space: await judge.spaceFor(changes),
+    party: judge.party,
     isOwned: (key) => policy.rules.of(latin1(key))?.kind === "owned",
   };
-}
-
-/**
- * Below level 7 a client cannot read its rights. But they are checked for both branches of a transaction, and `else`
- * never runs here.
- */
-async function probeRights(kv: BytesKv, changes: readonly Change[]): Promise<(string | null)[]> {
-  const txn = kv.txn().else(...changes.map(({ key }) => op.delete(key)));
-  if ((await unlessForbidden(txn.commit())) !== undefined) return changes.map(() => null);
-  if (changes.length === 1) return [NO_RIGHT];
-  return (await Promise.all(changes.map((change) => probeRights(kv, [change])))).flat();
 }
 
 function unlessForbidden<T>(call: Promise<T>): Promise<T | undefined> {
@@ -70,7 +58,7 @@ function unlessForbidden<T>(call: Promise<T>): Promise<T | undefined> {
   return call.catch((error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error)));
 }
 
-type Me = NonNullable<OwnerPolicy["me"]>;
+type Me = OwnerPolicy["me"];
 
 class Judge {
   readonly doubtful = new Map<Change, string>();
@@ -96,7 +84,7 @@ class Judge {
     const offered = key.slice(OFFER_PREFIX.length);
     if (prefixOf(this.#writable, isOffer ? offered : key) === null) return NO_RIGHT;
     if (!hasPolicy) return null;
-    if (isPolicyKey(key) || (this.#policy.hasSuccessors && key.startsWith(SUCCESSOR_PREFIX))) return BY_PROPOSAL;
+    if (isPolicyKey(key) || key.startsWith(SUCCESSOR_PREFIX)) return BY_PROPOSAL;
     if (change.value && this.party === null && ownerNamed(this.#policy, name || null) !== null)
       return "this client's party was removed, so it can add no data";
     const kind = this.#policy.rules.of(key)?.kind;
@@ -146,9 +134,9 @@ class Judge {
     const { quota, used } = this.#me.usage;
     if (quota === null) return null;
     const own = new Set<string | null>([this.#kv.service.clientId]);
-    // From level 8 on, a client without a party reuses only its own space.
-    if (this.party !== null || !this.#policy.hasSuccessors) {
-      // From level 9 on, an inheritance is reported separately, and does not count.
+    // A client without a party reuses only its own space.
+    if (this.party !== null) {
+      // An inheritance is reported separately, and does not count.
       const payerNamed = (await this.#kv.whoami()).usage.inherited
         ? (name: string | null) => partyNamed(this.#policy.parties, name)
         : (name: string | null) => ownerNamed(this.#policy, name);

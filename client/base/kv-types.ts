@@ -112,7 +112,7 @@ export interface InvalidEntry {
   readonly valueBytes: Uint8Array | null;
   /** The revision at which the value was written. */
   readonly revision: bigint;
-  /** The id of the client that wrote it. Null if it was written before level 6. */
+  /** The id of the client that wrote it. Null if it was written before the cluster recorded stamps. */
   readonly writer: string | null;
   /** Why the entry is invalid: a `QuorateError` with the code DECODE_FAILED. */
   readonly error: Error;
@@ -137,7 +137,7 @@ export interface EntryOptions extends StampOptions, InvalidOptions {
   readonly owner?: boolean | undefined;
   /**
    * Add `timeLeftMs` to each entry. This costs one ordered request for each page that has keys with a TTL or lease, and
-   * so needs a quorum. Below level 9, a key of another client can fail the call with LEVEL_TOO_LOW. False by default.
+   * so needs a quorum. False by default.
    */
   readonly timeLeft?: boolean | undefined;
 }
@@ -159,10 +159,13 @@ export interface GetOptions extends PastOptions, EntryOptions {}
 export interface Stamped {
   /**
    * The id of the client that made the change: 64 hexadecimal digits, which `WriterNames` resolves to a name. Null for
-   * changes made before level 6, and for deletions caused by the end of a lease.
+   * changes made before the cluster recorded stamps, and for deletions caused by the end of a lease.
    */
   readonly writer?: string | null;
-  /** The agreed time of the change, in milliseconds since 1970. Null for changes made before level 6. */
+  /**
+   * The agreed time of the change, in milliseconds since 1970. Null for changes made before the cluster recorded
+   * stamps.
+   */
   readonly timeMs?: number | null;
 }
 
@@ -318,7 +321,7 @@ export type Outcome =
 export interface RevokeOptions extends WriteOptions {
   /**
    * End the lease only if it belongs to the client with this id, as `Kv.leases` shows it. This is the only way to
-   * revoke a lease whose id another client has chosen, for example through the etcd API. It needs level 6.
+   * revoke a lease whose id another client has chosen, for example through the etcd API.
    */
   readonly owner?: string | undefined;
 }

@@ -8,8 +8,6 @@ export interface KeptLease {
   readonly seconds: number;
   /** When the lease counts as lost unless it is renewed, on the monotonic clock. */
   safeUntil: number;
-  /** True if the lease was granted below level 6, where another client can reuse its id after it ends. */
-  readonly exposed?: boolean;
   readonly over: AbortController;
 }
 

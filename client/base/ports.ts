@@ -15,13 +15,6 @@ export interface Channel {
   readonly queuedBytes: number;
   /** How many bytes of an incomplete frame have arrived. Missing if the channel cannot see this, as in browsers. */
   readonly arrivingBytes?: number | undefined;
-  /**
-   * True if no intermediary can read or change the frames. Otherwise an attacker may have disabled encryption, so the
-   * client sends no requests until the replica proves that it does not support encryption.
-   */
-  readonly encrypted?: boolean;
-  /** True if the gateway can encrypt. Then the client's AUTH begins the encryption. */
-  readonly encrypts?: boolean;
   /** Closes the channel permanently. `onClosed` follows, if it has not been called yet. */
   close(): void;
 }
@@ -32,6 +25,9 @@ export interface ChannelEvents {
   onFrame(bytes: Uint8Array): void;
   onClosed(closed: ChannelClosed): void;
 }
+
+/** Reported by the client's own end (transports/encryption.ts). The code is WebSocket's "mandatory extension". */
+export const UNENCRYPTED: ChannelClosed = { code: 1010, reason: "cannot encrypt; install a newer release on it" };
 
 /**
  * Why a channel closed. `code` is the WebSocket close code, or 0 if the channel never opened. `reason` is

@@ -75,12 +75,11 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
       levelOf(commands, { signal, timeoutMs, consistency: "linearizable" }),
       cache.#load({ signal, timeoutMs }),
     ]);
-    if (level < SINCE.store) throw levelTooLow(SINCE.store);
+    const needed = needsStamps(options) ? SINCE.stamps : SINCE.store;
+    if (level < needed) throw levelTooLow(needed);
     void inBackground(() => {
       void cache.#freshness.keep(() => cache.#check(), cache.#ended.signal);
-      return cache
-        .#follow(level < SINCE.stamps)
-        .catch(async (error: unknown) => cache.#end(await withWriter(commands, scope, error, {})));
+      return cache.#follow().catch(async (error: unknown) => cache.#end(await withWriter(commands, scope, error, {})));
     });
     return cache;
   }
@@ -243,11 +242,11 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     this.#advance(revision, changes);
   }
 
-  async #follow(isBelowStamps: boolean): Promise<never> {
+  async #follow(): Promise<never> {
     const { signal } = this.#ended;
     const stamps = needsStamps(this.#options);
     for (;;) {
-      const source = this.#watch({ stamps, keysOnly: false }, stamps && isBelowStamps);
+      const source = this.#watch({ stamps, keysOnly: false });
       const forget = onAbort(signal, () => source.end(signal.reason));
       try {
         source.onQuorum((reached, why) => (reached ? this.#freshness.resume() : this.#freshness.lose(why)));
@@ -264,9 +263,9 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     }
   }
 
-  #watch(wanted: { stamps: boolean; keysOnly: boolean }, awaitsStamps = false): WatchSource {
+  #watch(wanted: { stamps: boolean; keysOnly: boolean }): WatchSource {
     const all = { ranges: [this.#scope.range(this.#options)], puts: true, deletes: true, ...wanted };
-    return new WatchSource(this.#commands, all, { after: this.#revision, awaitsStamps });
+    return new WatchSource(this.#commands, all, this.#revision);
   }
 
   async #take(proven: Proven): Promise<void> {

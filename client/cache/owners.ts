@@ -52,7 +52,7 @@ export class Owners {
       readOwnerPolicy(this.#commands, call),
       Promise.all(writers.map((writer) => (writer ? readName(this.#commands.service, writer, asked) : null))),
     ]);
-    if (!sameValue(policy.me?.rules, this.#policy?.me?.rules)) this.version++;
+    if (!sameValue(policy.me.rules, this.#policy?.me.rules)) this.version++;
     this.#policy = policy;
     for (const [at, writer] of writers.entries()) {
       const party = ownerNamed(policy, names[at] ?? null);

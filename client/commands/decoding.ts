@@ -12,7 +12,7 @@ import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
 import type { Commands } from "./commands.ts";
 import { isInvalidEntry, naming, sifted, type Undecoded } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
-import { isBelowLevel, readStamped, stampOf, WriterNames, withStamp } from "./stamps.ts";
+import { readStamped, stampOf, WriterNames, withStamp } from "./stamps.ts";
 
 /** The error of an invalid entry waits this long for each answer about its writer. */
 const WRITER_MS = 1_000;
@@ -56,26 +56,21 @@ export async function withWriter(
 export type AddOwners = (entries: readonly (KeyEntry | null)[]) => Promise<void>;
 
 export interface OwnerPolicy extends Succession {
-  /** Null below level 7. */
-  readonly me: StoreResultOf<"whoami"> | null;
+  readonly me: StoreResultOf<"whoami">;
   /** The rules for keys that the client may read or write. */
   readonly rules: RuleFinder<{ readonly prefix: string; readonly kind: string }>;
-  /** False below level 8. */
-  readonly hasSuccessors: boolean;
 }
 
 /** Reads what decides the owner of a key, besides the name of its writer. */
 export async function readOwnerPolicy(commands: Commands, options: CallOptions): Promise<OwnerPolicy> {
-  const atLevel = <R>(read: Promise<R>) => read.catch((error) => (isBelowLevel(error) ? null : Promise.reject(error)));
   const ask = <K extends "whoami" | "succession">(type: K) =>
-    atLevel(commands.repeat(options, () => ({ type }) as { type: "whoami" }, expected(type)));
+    commands.repeat(options, () => ({ type }) as { type: "whoami" }, expected(type));
   const [me, succession] = await Promise.all([ask("whoami"), ask("succession")]);
   return {
     me,
-    rules: new RuleFinder((me?.rules ?? []).map(({ prefix, kind }) => ({ prefix: latin1(prefix), kind }))),
-    parties: me?.parties ?? [],
-    successors: new Map(succession?.successors.map(({ party, successor }) => [party, successor])),
-    hasSuccessors: succession !== null,
+    rules: new RuleFinder(me.rules.map(({ prefix, kind }) => ({ prefix: latin1(prefix), kind }))),
+    parties: me.parties,
+    successors: new Map(succession.successors.map(({ party, successor }) => [party, successor])),
   };
 }
 

@@ -1,6 +1,6 @@
 /**
- * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. Below level 9, and for a long
- * delimiter, the client instead jumps over the last folder of each page.
+ * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. For a long delimiter,
+ * the client instead jumps over the last folder of each page.
  */
 
 import { bytesOf, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
@@ -13,9 +13,8 @@ import type { Child, Entry, KeyEntry, ListOptions, Page, PageOptions } from "../
 import type { Commands } from "./commands.ts";
 import { type Folders, pageDecoder, pageReader } from "./ranges.ts";
 import type { Scope, WireEntry } from "./scope.ts";
-import { isBelowLevel } from "./stamps.ts";
 
-/** Below level 9, the size of a page that a large folder may fill. */
+/** For a long delimiter, the size of a page that a large folder may fill. */
 const PAGE_ENTRIES_MIN = 32;
 
 export async function* listChildren<T>(
@@ -32,18 +31,12 @@ export async function* listChildren<T>(
   const to = prefixEndBytes(prefix) ?? undefined;
   let part: PageOptions = { from: prefix, to, limit: PAGE_ENTRIES_MIN };
   const prefixBytes = scope.prefix.length + prefix.length;
-  let skipping: Folders | null =
+  const skipping: Folders | null =
     delimiter.length > DELIMITER_BYTES_MAX ? null : { prefixBytes, delimiter: bytesOf(delimiter) };
-  const readPart = async (): Promise<Page<WireEntry>> => {
-    try {
-      if (skipping)
-        return await read({ ...part, limit: Math.min(Math.max(left, part.limit ?? 0), RANGE_ENTRIES_MAX) }, skipping);
-    } catch (error) {
-      if (!isBelowLevel(error)) throw error;
-      skipping = null;
-    }
-    return await read(part);
-  };
+  const readPart = (): Promise<Page<WireEntry>> =>
+    skipping
+      ? read({ ...part, limit: Math.min(Math.max(left, part.limit ?? 0), RANGE_ENTRIES_MAX) }, skipping)
+      : read(part);
   let folder: string | null = null;
   while (left > 0) {
     const page = await readPart();

@@ -49,8 +49,8 @@ export function isBelowLevel(error: unknown): boolean {
 
 /**
  * Like `Commands.read`, but requests stamps and leases if the options need them; the result may then have the type of
- * `getAt` or `rangeAt`. Below level 6 there are no stamps, and below level 2 no leases, so it falls back to a simpler
- * read.
+ * `getAt` or `rangeAt`. `kv get -o json` asks for both, and must work before an upgrade. So at a level without them,
+ * this falls back to a simpler read.
  */
 export function readStamped<R>(
   commands: Commands,
@@ -121,7 +121,7 @@ export class WriterNames {
   }
 }
 
-/** Null if the client has no name, or the level has no names. */
+/** Null if the client has no name. */
 export async function readName(
   service: ServiceProxy,
   writer: string,
@@ -131,18 +131,13 @@ export async function readName(
     throw new QuorateError("INVALID_ARGUMENT", "a writer must be a client id: 64 lowercase hexadecimal digits");
   }
   const command = { type: "name", client: fromHex(writer) } as const;
-  try {
-    const bytes = await service.invokeUnordered(encodeStoreCommand(command), {
-      crowdedOut,
-      tally: undefined,
-      ...options,
-    });
-    const result = atLevel(command, readResult(bytes));
-    if (result.type !== "name") throw refusal(result);
-    // Validate the name: it is displayed, and a local read trusts one replica.
-    return isName(result.name) ? result.name : null;
-  } catch (error) {
-    if (isBelowLevel(error)) return null;
-    throw error;
-  }
+  const bytes = await service.invokeUnordered(encodeStoreCommand(command), {
+    crowdedOut,
+    tally: undefined,
+    ...options,
+  });
+  const result = atLevel(command, readResult(bytes));
+  if (result.type !== "name") throw refusal(result);
+  // Validate the name: it is displayed, and a local read trusts one replica.
+  return isName(result.name) ? result.name : null;
 }

@@ -1,39 +1,19 @@
-/**
- * The proven changes for one call of `Kv.watch`. Below level 6 the replicas cannot send stamps, and no change has one.
- * So a watch that requests stamps starts without them, and checks the level before it delivers changes.
- */
-import { SINCE } from "../../protocol/base/levels.ts";
-import type { CallOptions } from "../base/kv-types.ts";
+/** The proven changes for one call of `Kv.watch`, or for a cache. */
 import type { QuorumListener } from "../base/quorum-news.ts";
 import type { Proven } from "../watch/proof.ts";
 import type { Wanted } from "../watch/stream.ts";
 import type { Subscription } from "../watch/watches.ts";
 import type { Commands } from "./commands.ts";
-import { levelOf } from "./history.ts";
 
 /** A shorter lag is usually cured by another sender, and is not reported. */
 const REPORTED_LAG_MS = 5_000;
 
-export async function hasStamps(commands: Commands, options: CallOptions): Promise<boolean> {
-  return (await levelOf(commands, { ...options, consistency: "linearizable" })) >= SINCE.stamps;
-}
-
 export class WatchSource {
-  readonly #commands: Commands;
-  readonly #wanted: Wanted;
   readonly #ended = new AbortController();
-  #subscription: Subscription;
-  #after: number;
-  #awaitsStamps: boolean;
-  #onLag: ((lagMs: number) => void) | null = null;
+  readonly #subscription: Subscription;
 
-  /** `awaitsStamps`: stamps are wanted, but the cluster is still below level 6. */
-  constructor(commands: Commands, wanted: Wanted, { after, awaitsStamps }: { after: number; awaitsStamps: boolean }) {
-    this.#commands = commands;
-    this.#wanted = wanted;
-    this.#after = after;
-    this.#awaitsStamps = awaitsStamps;
-    this.#subscription = commands.service.watch(awaitsStamps ? { ...wanted, stamps: false } : wanted, after);
+  constructor(commands: Commands, wanted: Wanted, after: number) {
+    this.#subscription = commands.service.watch(wanted, after);
   }
 
   /** Aborts with the error that `end` was given. */
@@ -49,7 +29,7 @@ export class WatchSource {
   /** See `WatchOptions.onLag`. */
   onLag(listener: (lagMs: number) => void): void {
     let isBehind = false;
-    this.#onLag = (lagMs) => {
+    this.#subscription.onLag((lagMs) => {
       if (!isBehind && lagMs < REPORTED_LAG_MS) return;
       isBehind = lagMs > 0;
       try {
@@ -57,21 +37,11 @@ export class WatchSource {
       } catch (error) {
         this.end(error);
       }
-    };
-    this.#subscription.onLag(this.#onLag);
+    });
   }
 
-  async next(): Promise<Proven> {
-    const proven = await this.#subscription.feed.next();
-    if (this.#awaitsStamps && proven.changes.length > 0 && (await this.#isRaised())) {
-      this.#awaitsStamps = false;
-      this.#subscription.close();
-      this.#subscription = this.#commands.service.watch(this.#wanted, this.#after, this.#subscription.news);
-      if (this.#onLag) this.#subscription.onLag(this.#onLag);
-      return this.#subscription.feed.next();
-    }
-    this.#after = proven.upTo;
-    return proven;
+  next(): Promise<Proven> {
+    return this.#subscription.feed.next();
   }
 
   /** Makes `next` throw the error, and cancels the watch at once, in case `next` is never called. */
@@ -83,14 +53,5 @@ export class WatchSource {
 
   close(): void {
     this.#subscription.close();
-  }
-
-  async #isRaised(): Promise<boolean> {
-    const { signal } = this.#ended;
-    try {
-      return await hasStamps(this.#commands, { timeoutMs: Number.POSITIVE_INFINITY, signal });
-    } finally {
-      signal.throwIfAborted();
-    }
   }
 }

@@ -17,7 +17,7 @@ import { needsStamps } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { readStamped } from "./stamps.ts";
 import { checkInitial, readExisting } from "./watch-initial.ts";
-import { hasStamps, WatchSource } from "./watch-source.ts";
+import { WatchSource } from "./watch-source.ts";
 import type { Change, Progress, RevisionChanges, WatchOptions } from "./watch-types.ts";
 
 /** How many previous entries are fetched at once; few, because each may be large. */
@@ -53,12 +53,7 @@ export async function* watch<T, O extends WatchOptions>(
     fromRevision === undefined
       ? await (begun ? unlessAborted(begun, signal) : newest(commands, range, signal))
       : before(fromRevision);
-  const awaitsStamps = stamps && !(await hasStamps(commands, { signal }));
-  const source = new WatchSource(
-    commands,
-    { ranges: [range], puts, deletes, keysOnly, stamps },
-    { after, awaitsStamps },
-  );
+  const source = new WatchSource(commands, { ranges: [range], puts, deletes, keysOnly, stamps }, after);
   const end = (error: unknown): void => source.end(error);
   const forget = onAbort(signal, () => end(aborted(signal)));
   const deafen = source.onQuorum(guarded(options.onQuorum, end));

@@ -17,7 +17,6 @@ import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../../protocol/bas
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
-  type Capabilities,
   type CollectorHint,
   encodeFetchLinks,
   encodeSignal,
@@ -37,10 +36,16 @@ import { timeIn } from "../../protocol/gateway/client-handshake.ts";
 import type { RequestProgress, RequestState } from "../../protocol/gateway/large-requests.ts";
 import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
+import {
+  type Channel,
+  type ChannelClosed,
+  type Clock,
+  type Scheduled,
+  type Transport,
+  UNENCRYPTED,
+} from "../base/ports.ts";
 import type { Credentials } from "./credentials.ts";
 import { Heartbeat } from "./heartbeat.ts";
-import { newProbe, type Probe } from "./plain-gateway.ts";
 import { RepeatedQuestion } from "./repeated-question.ts";
 import { type Uploaded, Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
@@ -70,13 +75,9 @@ export interface ConnectionFault {
   readonly definite: boolean;
 }
 
-const NO_CAPABILITIES: Capabilities = { sealedRequests: false, largeRequests: false, uploadGrants: false };
 const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
-/**
- * The fault for an unauthorized client. Its grant is missing or revoked or, with a gateway of an earlier release,
- * expired.
- */
+/** The fault for a client whose grant is missing or revoked. */
 export const NO_GRANT: ConnectionFault = {
   code: "REFUSED",
   message: "this identity is not authorized as a client",
@@ -140,11 +141,8 @@ export class Connection {
   #mayBeElsewhere = false;
   #greetedTimeMs: number | null = null;
   #greetedAt = 0;
-  #capabilities: Capabilities | null = null;
   /** The time from AUTH to WELCOME: at least one round trip. */
   handshakeMs = 0;
-  /** Set only on an unencrypted channel, which is not ready until the probe is answered (plain-gateway.ts). */
-  #probe: Probe | null = null;
   #clusterTimeMs: number | null = null;
   /** True if a different replica answers at the member's address. */
   #misplaced = false;
@@ -188,10 +186,6 @@ export class Connection {
   /** Whether the replica is responsive and has not reported that it cannot serve. */
   get serves(): boolean {
     return this.answers && this.#heartbeat?.serves !== false;
-  }
-
-  get encrypted(): boolean {
-    return this.#ready && this.#channel?.encrypted === true;
   }
 
   /**
@@ -274,15 +268,15 @@ export class Connection {
     return reply.replica === this.member.id && credentials.verify(position, reply);
   }
 
-  /** Authenticates a reply from this connection: by MAC, unless it is encrypted. */
+  /** Authenticates a reply from this connection. The encryption proves the sender, so no MAC is checked. */
   hasSent(reply: Reply): boolean {
-    return this.encrypted ? reply.replica === this.member.id : this.hasMade(reply);
+    return reply.replica === this.member.id;
   }
 
   /** Like `hasSent`, but success resets the backoff, and failure closes the channel. */
   authenticates(reply: Reply): boolean {
     if (!this.hasSent(reply)) {
-      this.#punish("its reply has an invalid MAC");
+      this.#punish("its reply names another replica");
       return false;
     }
     this.#attempts = 0;
@@ -368,9 +362,7 @@ export class Connection {
     const hasServedElsewhere = this.#servedAt !== null && !hasServedThere;
     this.#mayBeElsewhere = guesses.length > 0 && (this.#attempts < MOVE_ATTEMPTS || hasServedElsewhere);
     this.#greeted = false;
-    this.#capabilities = null;
     this.#misplaced = false;
-    this.#probe = null;
     this.collectorHint = null;
     this.#namedView = 0;
     this.#linksQuestion.reset();
@@ -448,7 +440,6 @@ export class Connection {
     switch (frame.type) {
       case "REPLY":
         if (this.#ready) this.#options.events.onReply(this.#place.position, frame);
-        else if (this.#probe?.isAnsweredBy(frame) && this.authenticates(frame)) this.#welcomed(channel);
         return;
       case "COLLECTED_REPLY":
         if (this.#ready) this.#options.events.onCollected(this.#place.position, frame);
@@ -471,8 +462,6 @@ export class Connection {
         if (this.#heartbeat) this.#heartbeat.onNotice(frame.frameBytes);
         else this.#punish(UNEXPECTED);
         return;
-      case "UNKNOWN_CAPABILITY":
-        return;
       case "PART_ACK":
         if (!this.uploads?.onAcknowledged()) this.#punish(UNEXPECTED);
         return;
@@ -485,10 +474,6 @@ export class Connection {
       case "PROGRESS":
         this.#options.events.onProgress(this.#place.position, frame);
         return;
-      case "CAPABILITIES":
-        if (this.#greeted && !this.#capabilities) this.#capabilities = frame;
-        else this.#punish(UNEXPECTED);
-        return;
       case "SEALED_ANSWER":
         this.#punish(UNEXPECTED);
         return;
@@ -496,20 +481,12 @@ export class Connection {
         this.#greet(channel, frame);
         return;
       case "WELCOME":
-        if (!this.#greeted || this.#ready || this.#probe) this.#punish(UNEXPECTED);
-        else if (channel.encrypted) this.#welcomed(channel);
-        else this.#askForProof(channel);
+        if (!this.#greeted || this.#ready) this.#punish(UNEXPECTED);
+        else this.#welcomed(channel);
         return;
       default:
         assertNever(frame);
     }
-  }
-
-  #askForProof(channel: Channel): void {
-    const { crypto, cluster } = this.#options;
-    const { view, credentials } = this.#place;
-    this.#probe = newProbe(crypto, { cluster, view, credentials, session: this.#session });
-    channel.send(this.#probe.frame);
   }
 
   #welcomed(channel: Channel): void {
@@ -522,11 +499,11 @@ export class Connection {
     this.#timer?.cancel();
     this.#timer = null;
     this.#clusterTimeMs = this.#greetedTimeMs;
+    // Without these two, a gateway of commit 77820643 withholds large answers.
     channel.send(encodeSignal("CAN_LARGE_ANSWERS"));
     channel.send(encodeSignal("CAN_LARGE_VALUES"));
     channel.send(encodeSignal("ASK_LEADER"));
-    const gateway = this.#capabilities ?? NO_CAPABILITIES;
-    this.uploads = new Uploads(channel, this.#options.clock, { gateway, roundTripMs: this.handshakeMs });
+    this.uploads = new Uploads(channel, this.#options.clock, this.handshakeMs);
     this.#heartbeat = new Heartbeat(channel, (events) => this.#options.transport.open(this.dialled, events));
     this.#options.events.onReady(this.#place.position);
   }
@@ -552,13 +529,7 @@ export class Connection {
     const timeMs = timeIn(crypto, cluster, hello.nonce);
     this.#greetedTimeMs = timeMs === null ? null : timeMs - this.#greetedAt;
     const { position, credentials } = this.#place;
-    const encrypted = channel.encrypts === true;
-    // Answered before WELCOME, so the first upload need not wait. An attacker who alters the answer can only slow or
-    // break the channel.
-    channel.send(encodeSignal("ASK_CAPABILITIES"));
-    channel.send(
-      credentials.auth(position, { replica: member.id, nonce: hello.nonce, session: this.#session, encrypted }),
-    );
+    channel.send(credentials.auth(position, { replica: member.id, nonce: hello.nonce, session: this.#session }));
   }
 
   #mismatch(fault: ConnectionFault): void {
@@ -598,6 +569,8 @@ function faultOf({ code, reason }: ChannelClosed): ConnectionFault {
   switch (code) {
     case 0:
       return { code: "QUORUM_UNAVAILABLE", message: `cannot be reached${why}`, definite: false };
+    case UNENCRYPTED.code:
+      return { code: "REFUSED", message: UNENCRYPTED.reason, definite: true };
     case CLOSE_CODES.NOT_A_CLIENT:
       if (reason === EXPIRED_REASON) return EXPIRED;
       if (["", "NOT_A_CLIENT", REVOKED_REASON].includes(reason)) return NO_GRANT;

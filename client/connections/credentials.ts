@@ -66,20 +66,10 @@ export class Credentials {
     return this.#signer(data);
   }
 
-  auth(
-    position: number,
-    options: { replica: number; nonce: Uint8Array; session: number; encrypted?: boolean },
-  ): Uint8Array {
-    const { replica, nonce, session, encrypted = false } = options;
+  auth(position: number, options: { replica: number; nonce: Uint8Array; session: number }): Uint8Array {
+    const { replica, nonce, session } = options;
     const { connect } = this.#keys[position] as MemberKeys;
-    const statement = authStatement({
-      cluster: this.#cluster.id,
-      replica,
-      nonce,
-      client: this.client,
-      session,
-      encrypted,
-    });
+    const statement = authStatement({ cluster: this.#cluster.id, replica, nonce, client: this.client, session });
     const signature = this.#signsConnections ? this.#sign(statement) : null;
     return encodeAuth({ keys: this.publicKeys, session, mac: this.#crypto.mac(connect, statement), signature });
   }

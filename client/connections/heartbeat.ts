@@ -19,7 +19,7 @@ const BYTES_PER_MS_MIN = 4;
 const PINGS_MAX = 64;
 
 export class Heartbeat {
-  /** Whether the replica can serve, according to its last PONG. Null for older releases. */
+  /** Whether the replica can serve, according to its last PONG. Null before the first. */
   serves: boolean | null = null;
   readonly #channel: Channel;
   readonly #dial: (events: ChannelEvents) => Channel;
@@ -66,7 +66,7 @@ export class Heartbeat {
     this.#heard ||= frameBytes > 0 || this.#uploads;
   }
 
-  onPong(serves: boolean | null): void {
+  onPong(serves: boolean): void {
     this.serves = serves;
     this.#confirmedBytes = this.#pings.shift() ?? this.#confirmedBytes;
   }

@@ -46,8 +46,6 @@ export interface ReplicaState {
   readonly address: string;
   /** True if the client can send requests on this connection. */
   readonly connected: boolean;
-  /** True if the connection is encrypted. Replicas of the first release (level 0) cannot encrypt. */
-  readonly encrypted: boolean;
   /** How many protocol violations this client has seen from the replica. */
   readonly faults: number;
   /** Why the replica is not connected, or null. */
@@ -266,11 +264,10 @@ export class Replicas {
   }
 
   get states(): ReplicaState[] {
-    return this.connections.map(({ member, dialled, answers, encrypted, faults, fault, lies }) => ({
+    return this.connections.map(({ member, dialled, answers, faults, fault, lies }) => ({
       replica: member.id,
       address: hostPort(dialled.host, dialled.clientPort),
       connected: answers,
-      encrypted,
       faults,
       fault,
       ...lies,

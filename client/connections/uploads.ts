@@ -7,7 +7,6 @@
  * 1. The parts of two frames never mix.
  * 2. The head fills the round trip of the grant, so an upload that need not queue loses no time.
  */
-import type { Capabilities } from "../../protocol/gateway/capabilities.ts";
 import { encodeParts, encodeUpload, type Grant, OPEN_MS, PART_BYTES } from "../../protocol/gateway/large-requests.ts";
 import type { Channel, Clock } from "../base/ports.ts";
 
@@ -43,7 +42,6 @@ interface Upload {
 }
 
 export class Uploads {
-  readonly gateway: Capabilities;
   /** Whether the last multipart upload was slower than `SLOW_BYTES_PER_MS`. */
   slow = false;
   /** The time of the last acknowledgement or grant. */
@@ -63,24 +61,19 @@ export class Uploads {
   readonly #unacknowledged: Upload[] = [];
   readonly #received = new WeakSet<Uploaded>();
 
-  constructor(
-    channel: Channel,
-    clock: Clock,
-    { gateway, roundTripMs }: { gateway: Capabilities; roundTripMs: number },
-  ) {
+  constructor(channel: Channel, clock: Clock, roundTripMs: number) {
     this.#channel = channel;
     this.#clock = clock;
-    this.gateway = gateway;
     this.#roundTripMs = roundTripMs;
   }
 
   send(frame: Uint8Array, request: Uploaded): void {
-    if (!this.gateway.largeRequests || frame.length <= this.#wholeBytesMax) {
+    if (frame.length <= this.#wholeBytesMax) {
       this.#channel.send(frame);
       return;
     }
     // Behind a waiting upload, only an UPLOAD could tell the gateway if that one is withdrawn.
-    const granted = !this.gateway.uploadGrants || (!this.queued && this.#clock.monotonicMs() < this.#openUntil);
+    const granted = !this.queued && this.#clock.monotonicMs() < this.#openUntil;
     const parts = encodeParts(frame);
     this.#unsent.push({ request, bytes: frame.length, parts, sentAt: null, unacknowledged: 0, granted, held: false });
     this.#advance();

@@ -1,7 +1,6 @@
 /** The internals that the methods of `Kv` share. */
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Codec } from "../base/codecs.ts";
-import type { Consistency } from "../base/kv-types.ts";
 import { Commands, type CommandsOptions } from "../commands/commands.ts";
 import { Scope } from "../commands/scope.ts";
 import { ExpiringWrites } from "../leases/expiring-writes.ts";
@@ -18,20 +17,8 @@ export interface KvParts<T> {
   readonly keyFile?: ((path: string) => Promise<Identity>) | undefined;
 }
 
-/** How a `Kv` reads, unless a call says otherwise. */
-export interface KvDefaults {
-  /** True if all reads are ordered requests, like writes. */
-  readonly orderedReads: boolean;
-  /** See the option `consistency` of `connect`. */
-  readonly consistency: Consistency;
-}
-
-export function partsOf<T>(
-  service: ServiceProxy,
-  codec: Codec<T>,
-  options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
-): KvParts<T> {
+export function partsOf<T>(service: ServiceProxy, codec: Codec<T>, options: CommandsOptions): KvParts<T> {
   const commands = new Commands(service, options);
-  const leases = new Leases(commands, options.random);
+  const leases = new Leases(commands);
   return { commands, leases, expiring: new ExpiringWrites(commands), scope: new Scope(codec) };
 }

@@ -6,7 +6,6 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
 import { conditionOf, numberOf } from "../base/arguments.ts";
 import { cancellable } from "../base/cancelling.ts";
-import { systemClock } from "../base/clock.ts";
 import { type Codec, forRewriting } from "../base/codecs.ts";
 import type { RequestId } from "../base/errors.ts";
 import { ConflictError } from "../base/errors.ts";
@@ -54,7 +53,7 @@ import { leaderOf, locksOf, tryLock, waitFor } from "../locking/locks.ts";
 import type { Receipt, ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { checkCall } from "./kv-options.ts";
-import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
+import type { KvParts } from "./kv-parts.ts";
 import { op } from "./operations.ts";
 import { ReaderCalls } from "./reader-calls.ts";
 import { transact } from "./transact.ts";
@@ -62,8 +61,6 @@ import type { Transaction, TransactOptions } from "./transact-types.ts";
 import { Txn } from "./transaction.ts";
 import type { FindScope } from "./tx-object.ts";
 import { cas, type Updated, update } from "./update.ts";
-
-const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new Uint8Array(lengthBytes));
 
 /**
  * A connection to a cluster, with a codec for its values. Reads and writes are linearizable, unless a read asks for
@@ -85,13 +82,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   readonly service: ServiceProxy;
   readonly #parts: KvParts<T>;
 
-  /** Creates a `Kv` on a connection that `connectService` has opened. Most programs use `connect()`. */
-  constructor(service: ServiceProxy, codec: Codec<T>, defaults: KvDefaults);
-  /** @internal */
-  constructor(parts: KvParts<T>);
-  constructor(...given: [KvParts<T>] | [ServiceProxy, Codec<T>, KvDefaults]) {
-    const parts =
-      given.length === 1 ? given[0] : partsOf(given[0], given[1], { ...given[2], clock: systemClock(), random });
+  /** @internal Use `connect()`. */
+  constructor(parts: KvParts<T>) {
     super(parts);
     this.service = parts.commands.service;
     this.#parts = parts;
@@ -139,7 +131,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    *   result is not known: see `outcome()`.
    * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, VALUE_TOO_LARGE, INVALID_ARGUMENT, DEADLINE, REFUSED
    *   (`detail.reason`: STORAGE_FULL and others), TIMEOUT, QUORUM_UNAVAILABLE (the write was not sent); with a lease or
-   *   TTL also LEASE_NOT_FOUND and LEVEL_TOO_LOW; NOT_PERMITTED (a right is missing, or a rule forbids it),
+   *   TTL also LEASE_NOT_FOUND; NOT_PERMITTED (a right is missing, or a rule forbids it),
    *   QUOTA_EXCEEDED, HISTORY_FULL (retry later)
    * @example
    * ```ts
@@ -157,7 +149,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Reads a key from the newest state, or from the state at `revision`. Returns null if the key is absent.
    * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, DECODE_FAILED (the value does not fit the codec), TIMEOUT,
-   *   QUORUM_UNAVAILABLE, ABORTED, CLOSED; with `revision` also COMPACTED, FUTURE_REVISION and LEVEL_TOO_LOW
+   *   QUORUM_UNAVAILABLE, ABORTED, CLOSED; with `revision` also COMPACTED and FUTURE_REVISION
    * @example
    * ```ts
    * const entry = await kv.get("color");
@@ -206,9 +198,9 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Deletes all keys with a prefix; an empty prefix matches all keys. Up to 32,768 keys are deleted at one revision
-   * (below level 4: 10,000). If there are more keys, they are deleted in several steps, and other clients can see the
-   * intermediate states. A prefix that is undefined gets INVALID_ARGUMENT.
+   * Deletes all keys with a prefix; an empty prefix matches all keys. Up to 32,768 keys are deleted at one revision. If
+   * there are more keys, they are deleted in several steps, and other clients can see the intermediate states. A prefix
+   * that is undefined gets INVALID_ARGUMENT.
    * @throws the errors of `put`, except CONFLICT. After an error some of the keys may be deleted, and it is safe to
    *   call this method again.
    * @example
@@ -266,7 +258,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    *   no writes.
    * @throws UnknownOutcomeError: as for `put`, and never retried. The transaction has committed if the `result` that
    *   `outcome()` returns has `succeeded: true`.
-   * @throws QuorateError TXN_TOO_LARGE (above 1,024 reads and conditions, 1,024 writes, or 2 MiB), LEVEL_TOO_LOW, and
+   * @throws QuorateError TXN_TOO_LARGE (above 1,024 reads and conditions, 1,024 writes, or 2 MiB), and
    *   the errors of `get` and `put`
    * @example
    * ```ts
@@ -292,7 +284,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * entries belong to one store revision. A page can be empty although more pages follow. The last page is the page
    * whose `continuation` is null.
    * @throws QuorateError INVALID_ARGUMENT, DECODE_FAILED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED; with `revision`
-   *   also COMPACTED, FUTURE_REVISION and LEVEL_TOO_LOW
+   *   also COMPACTED and FUTURE_REVISION
    * @example
    * ```ts
    * const first = await kv.page({ prefix: "u/", limit: 100 });
@@ -308,8 +300,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Reads a range in key order, page by page, at `revision` or at the first page's revision. Below level 2 only each
-   * page is atomic, and writes during the iteration may or may not appear.
+   * Reads a range in key order, page by page, at `revision` or at the first page's revision. If a very old cluster has
+   * no history yet, only each page is atomic.
    * @throws the errors of `page`, during the iteration.
    * @example
    * ```ts
@@ -328,7 +320,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
 
   /**
    * Counts the keys of a range, all at one revision.
-   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * @throws the errors of `page`
    * @example
    * ```ts
    * const users = await kv.count({ prefix: "u/" });
@@ -341,7 +333,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
 
   /**
    * Reads all versions of a key that the store still keeps, newest first. A deletion is a version, too.
-   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `get`, during the iteration
+   * @throws the errors of `get`, during the iteration
    * @example
    * ```ts
    * for await (const version of kv.history("color", { limit: 10 })) {
@@ -384,7 +376,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * cluster deletes the keys that were put with `{ lease }`. If this process exits without releasing it, the lease
    * expires after its TTL. A malicious leader can end a lease 10 seconds early. With a TTL below 16 seconds, this can
    * happen before the SDK renews it.
-   * @throws QuorateError INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT. After an
+   * @throws QuorateError INVALID_ARGUMENT, and the errors of `put`, except CONFLICT. After an
    *   `UnknownOutcomeError` the lease may exist; it then expires.
    * @example
    * ```ts
@@ -400,7 +392,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Lists the leases of all clients, which needs all rights. If the cluster has rules or quotas, it lists only the
    * leases of the caller's party, and a party's main client may also call it.
-   * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`, during the iteration
+   * @throws QuorateError NOT_PERMITTED, and the errors of `page`, during the iteration
    * @example
    * ```ts
    * for await (const { id, leftMs } of kv.leases()) console.log(id, leftMs);
@@ -414,7 +406,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Renews a lease once, even one that another process created, and returns its TTL in seconds. Leases from `lease()`
    * are renewed automatically.
-   * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`
+   * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, and the errors of `page`
    * @example
    * ```ts
    * const seconds = await kv.renewLease("00000000075bcd15");
@@ -427,7 +419,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
 
   /**
    * Ends a lease and deletes its keys. This also works for a lease that another process created.
-   * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
+   * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, and the errors of `put`, except CONFLICT
    * @example
    * ```ts
    * const { deleted } = await kv.revokeLease("00000000075bcd15");
@@ -444,7 +436,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * call keeps waiting during an outage, and calls `onQuorum`. With the `lease` option, it stops waiting if that lease
    * is lost.
    * @throws QuorateError ABORTED, TIMEOUT, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED,
-   *   REFUSED, CLUSTER_MISMATCH, KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
+   *   REFUSED, CLUSTER_MISMATCH, KEY_EMPTY, KEY_TOO_LARGE
    * @example
    * ```ts
    * await using lock = await kv.lock("reports", { signal: AbortSignal.timeout(5_000) });
@@ -496,7 +488,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Returns the entry of an election's leader, or null if there is none. The `createRevision` of this entry is the
    * leader's fencing token (see `Lock.fencingNumber`).
-   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * @throws the errors of `page`
    * @example
    * ```ts
    * const leader = await kv.leader("scheduler");
@@ -514,7 +506,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * instead.
    * @returns the oldest revision that can still be read after that. It is higher than `revision` if more history was
    *   already deleted.
-   * @throws QuorateError NOT_PERMITTED, FUTURE_REVISION, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
+   * @throws QuorateError NOT_PERMITTED, FUTURE_REVISION, and the errors of `put`, except CONFLICT
    * @example
    * ```ts
    * const { revision } = await kv.historyState();
@@ -530,9 +522,9 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Raises the revision of the store to at least `revision`, and deletes the history before it at once. A watch that
    * continues from an earlier revision, for example one from the system that this cluster replaces, then fails with
-   * COMPACTED. It needs all rights and level 6.
+   * COMPACTED. It needs all rights.
    * @returns the oldest revision that can be read
-   * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
+   * @throws QuorateError NOT_PERMITTED, and the errors of `put`, except CONFLICT
    * @example
    * ```ts
    * await kv.raiseRevision(1_000_000n);
@@ -550,7 +542,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
 
   /**
    * Returns which revisions can be read, and how much history the store keeps.
-   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * @throws the errors of `page`
    * @example
    * ```ts
    * const { oldest, revision } = await kv.historyState();
@@ -562,9 +554,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Returns the newest revision and the time on which the replicas agree. The call is ordered like a write, and needs
-   * level 6.
-   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * Returns the newest revision and the time on which the replicas agree. The call is ordered like a write.
+   * @throws the errors of `page`
    * @example
    * ```ts
    * const { revision, timeMs } = await kv.now();
@@ -581,10 +572,10 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * connection, a leader change or a membership change. It ends when your loop ends. `signal`, `return()`, `throw()`
    * and `await using` also end it while it waits. Without a quorum it waits, and calls `onQuorum`. A slow loop needs
    * little memory, because the client asks for the next changes when the loop needs them. This works as long as the
-   * cluster keeps these changes in its history. The cluster must be at level 2. With `initial`, the watch first returns
+   * cluster keeps these changes in its history. With `initial`, the watch first returns
    * the existing keys as puts. For a copy in memory, use `cache`.
    * @throws QuorateError during the iteration: COMPACTED (the next changes are no longer in the history),
-   *   NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH (the cluster was replaced), LEVEL_TOO_LOW, BUSY (1,024 watches on one
+   *   NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH (the cluster was replaced), BUSY (1,024 watches on one
    *   connection), ABORTED, CLOSED, and at the beginning the errors of `page`
    * @example
    * ```ts
@@ -607,7 +598,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Reads a key, a range or their changes, and has a quorum sign the result. Anyone can check its `text` with
    * `verifyReceipt`.
-   * @throws QuorateError NOTE_TOO_LARGE, NOT_PERMITTED, REFUSED (as in crash mode), LEVEL_TOO_LOW (below 6), and the
+   * @throws QuorateError NOTE_TOO_LARGE, NOT_PERMITTED, REFUSED (as in crash mode), and the
    *   errors of `page`
    * @example
    * ```ts
@@ -642,9 +633,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Returns the cluster's level, which determines the rules of execution (docs/operating/upgrading.md). A cluster that
-   * the first release created is at level 0 until `kv view upgrade`. A call that needs a higher level rejects with
-   * LEVEL_TOO_LOW.
+   * Returns the cluster's level, which determines the rules of execution (docs/operating/upgrading.md). It rises only
+   * with `kv view upgrade`. Any call that needs a higher level rejects with LEVEL_TOO_LOW.
    * @throws the errors of `page`
    */
   async level(options: ReadOptions = {}): Promise<number> {

@@ -98,7 +98,7 @@ export interface Operations {
   /** Counts the keys of a range. The result is `Counted`. */
   count(options: Bounds & { readonly revision?: bigint | undefined }): CountOperation;
   /**
-   * Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`.
+   * Deletes all keys of a range, at most 32,768. The result is `DeletedRange`.
    * `{ prefix: "" }` deletes every key. For an open end, leave `from` or `to` out.
    * @throws QuorateError INVALID_ARGUMENT without bounds, or if one is `undefined`
    */

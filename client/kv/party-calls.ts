@@ -13,12 +13,11 @@ import { grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, Deleted, Key, ReadOptions, WriteOptions, Written } from "../base/kv-types.ts";
 import { deletedOf, refusal, writtenOf } from "../base/results.ts";
 import { refuseStars } from "../base/stars.ts";
-import { isBelowLevel } from "../commands/stamps.ts";
 import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
 import type { AddClientOptions, PartyUsage, Rule, RuleKind, RuleList, Whoami } from "./party-types.ts";
 
-/** The methods of `Kv` for clusters that several parties share. They need level 7. */
+/** The methods of `Kv` for clusters that several parties share. */
 export abstract class PartyCalls {
   readonly #parts: KvParts<unknown>;
 
@@ -29,7 +28,7 @@ export abstract class PartyCalls {
 
   /**
    * Returns this client's name, party, rights and quota. The call is ordered like a write.
-   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `Kv.page`
+   * @throws the errors of `Kv.page`
    * @example
    * ```ts
    * const { name, usage } = await kv.whoami();
@@ -49,7 +48,7 @@ export abstract class PartyCalls {
 
   /**
    * Returns the rules, the quotas, and what each party uses. It needs the right to read `.quorate/`.
-   * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `Kv.page`
+   * @throws QuorateError NOT_PERMITTED, and the errors of `Kv.page`
    * @example
    * ```ts
    * for (const { party, usedBytes } of (await kv.rules()).usage) console.log(party, usedBytes);
@@ -106,7 +105,7 @@ export abstract class PartyCalls {
    * again replaces its name and rights. The new client shares this client's quota and request scheduling, and loses any
    * right that this client loses.
    * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, REFUSED (the key is in use, or the party has too many
-   *   clients), LEVEL_TOO_LOW, KEY_FILE_UNREADABLE, and the errors of `Kv.put`
+   *   clients), KEY_FILE_UNREADABLE, and the errors of `Kv.put`
    * @example
    * ```ts
    * const { id } = await kv.addClient({ identity: "shop.key", name: "alice/shop", write: ["alice/shop/"] });
@@ -134,9 +133,9 @@ export abstract class PartyCalls {
 
   /**
    * Revokes a client of this client's party, or this client itself, permanently: the key can never get rights again.
-   * Only a main client may do this, and to another main client only from level 8 on. The revoked client's keys, and its
+   * Only a main client may do this, also to another main client. The revoked client's keys, and its
    * leases that hold keys, remain.
-   * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `Kv.put`
+   * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, and the errors of `Kv.put`
    * @example
    * ```ts
    * const { clients } = await kv.whoami();
@@ -150,9 +149,7 @@ export abstract class PartyCalls {
   }
 
   #readHeirs(options: ReadOptions): Promise<Heirs> {
-    return this.#parts.commands
-      .read(options, () => ({ type: "inheritance" }) as const, heirsOf)
-      .catch((error: unknown) => (isBelowLevel(error) ? [] : Promise.reject(error)));
+    return this.#parts.commands.read(options, () => ({ type: "inheritance" }) as const, heirsOf);
   }
 
   #offerKey(key: Key): Uint8Array {

@@ -33,8 +33,7 @@ export interface PartyUsage {
   readonly historyBytes: number;
   /**
    * What the party owns as a successor, weighed like `usedBytes`; missing if there is nothing. A key counts towards the
-   * quota, and the fields above, once the party writes it. Below level 9 this field is missing, and those above include
-   * the inheritance.
+   * quota, and the fields above, once the party writes it.
    */
   readonly inherited?: { readonly bytes: number; readonly keys: number; readonly leases: number };
 }

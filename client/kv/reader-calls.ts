@@ -23,8 +23,8 @@ export abstract class ReaderCalls<T> extends PartyCalls {
   }
 
   /**
-   * Loads a prefix or a range into memory, and keeps it up to date until it is closed. The cluster must be at level 2.
-   * @throws QuorateError CACHE_FULL, LEVEL_TOO_LOW, and the errors of `Kv.page`
+   * Loads a prefix or a range into memory, and keeps it up to date until it is closed.
+   * @throws QuorateError CACHE_FULL, and the errors of `Kv.page`
    * @example
    * ```ts
    * await using settings = await kv.cache({ prefix: "settings/" });
@@ -39,8 +39,7 @@ export abstract class ReaderCalls<T> extends PartyCalls {
 
   /**
    * Lists one level below a prefix, in key order and at one revision. Keys with a further delimiter are combined into
-   * folders. A request returns up to 10,000 children, whatever the folders contain. Below level 9, a large folder costs
-   * one request.
+   * folders. A request returns up to 10,000 children, whatever the folders contain.
    * @throws the errors of `Kv.page`, during the iteration
    * @example
    * ```ts

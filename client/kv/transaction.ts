@@ -100,7 +100,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * linearizable. A transaction that cannot write is sent like a read.
    * @throws UnknownOutcomeError: the errors of `Kv.put`. The `result` that `Kv.outcome` returns is then the result of
    *   the whole transaction.
-   * @throws QuorateError DUPLICATE_KEY, TXN_TOO_LARGE, COMPACTED, LEASE_NOT_FOUND, LEVEL_TOO_LOW, and the errors of
+   * @throws QuorateError DUPLICATE_KEY, TXN_TOO_LARGE, COMPACTED, LEASE_NOT_FOUND, and the errors of
    *   `Kv.put`, except CONFLICT. After DECODE_FAILED the writes are done, and `detail.outcome` is "executed".
    * @example
    * ```ts

@@ -2,10 +2,9 @@
 
 import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { checkExpiry, isPermanent, numberOf } from "../base/arguments.ts";
-import type { CallOptions, CasOptions, Entry, ExpiryOptions, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
+import type { CallOptions, CasOptions, Entry, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
 import { casResultOf } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
-import { isBelowLevel } from "../commands/stamps.ts";
 import { CallBudget } from "./call-budget.ts";
 import type { KvParts } from "./kv-parts.ts";
 import { retryOnConflict } from "./optimistic-retry.ts";
@@ -53,11 +52,8 @@ export async function update<T>(
     const entry = await budget.waitFor(kv.get(key, call));
     const value = await change(entry === null ? null : entry.value);
     const expect = entry?.modRevision ?? "absent";
-    const swap = (how: ExpiryOptions): Promise<Swap> => kv.cas(key, { expect, value, ...call, ...how });
-    // At a level without leases, there is no TTL to keep.
-    const keep = (): Promise<Swap> =>
-      swap({ keepTtl: true }).catch((error: unknown) => (isBelowLevel(error) ? swap({}) : Promise.reject(error)));
-    const { swapped, revision } = await budget.waitForWrite(keepsByDefault ? keep() : swap(expiry));
+    const how = keepsByDefault ? { keepTtl: true } : expiry;
+    const { swapped, revision } = await budget.waitForWrite(kv.cas(key, { expect, value, ...call, ...how }));
     return swapped ? withOptionalJson({ value, revision }) : null;
   });
 }

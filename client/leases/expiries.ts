@@ -15,12 +15,13 @@ import { type Moment, msBetween, readMoment } from "../base/moment.ts";
 import { expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import { SharedWork } from "../commands/shared-work.ts";
-import { isBelowLevel } from "../commands/stamps.ts";
-import { chooseLease, type SharedLease } from "./chosen-leases.ts";
 
 const KNOWN_MAX = 256;
 
-interface KnownLease extends SharedLease {
+interface KnownLease {
+  readonly id: Uint8Array;
+  /** The time that was left when the replicas answered. */
+  readonly leftMs: number;
   readonly askedAt: Moment;
 }
 
@@ -56,7 +57,7 @@ export class Expiries {
     }
   }
 
-  async #leaseFor(ttl: number, rest: Rest): Promise<SharedLease> {
+  async #leaseFor(ttl: number, rest: Rest): Promise<KnownLease> {
     const begunAt = readMoment(this.#commands.clock);
     const suits = (lease: KnownLease): boolean => fits(lease, ttl, begunAt);
     for (;;) {
@@ -68,14 +69,9 @@ export class Expiries {
   }
 
   async #obtain(ttl: number): Promise<KnownLease> {
-    const rest: Rest = () => ({});
     const askedAt = readMoment(this.#commands.clock);
-    const suits = (lease: SharedLease): boolean => fits({ askedAt, ...lease }, ttl, askedAt);
-    const { id, leftMs } = await this.#commands
-      .repeat(rest(), () => ({ type: "shareLease", seconds: ttl }) as const, expected("leaseShared"))
-      .catch((error: unknown) =>
-        isBelowLevel(error) ? chooseLease(this.#commands, { ttl, rest, suits }) : Promise.reject(error),
-      );
+    const command = () => ({ type: "shareLease", seconds: ttl }) as const;
+    const { id, leftMs } = await this.#commands.repeat({}, command, expected("leaseShared"));
     const lease = { id: new Uint8Array(id), leftMs, askedAt };
     this.#known = [lease, ...this.#known.slice(0, KNOWN_MAX - 1)];
     return lease;

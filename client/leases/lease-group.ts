@@ -5,7 +5,7 @@
  * that a program's leases do not all expire at once.
  */
 
-import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { fromHex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { blockedText, graceMs } from "../base/clock.ts";
@@ -25,9 +25,6 @@ const SOONER = 4;
 /** Safety margin for a slow clock: a lease counts as lost this long before it expires (at most a third of its TTL). */
 const UNUSED_SECONDS = 10;
 
-/** Each renewal also checks, round-robin, that the ids of this many leases were not reused by another client. */
-const OWNERS_CHECKED_MAX = 64;
-
 /** How long after sending a renewal the client can rely on the lease. */
 export function safeMsOf(seconds: number): number {
   return 1_000 * Math.max(seconds - UNUSED_SECONDS, (2 / 3) * seconds);
@@ -44,7 +41,6 @@ export class LeaseGroup {
   /** The first renewal comes after this fraction of the usual interval. */
   readonly #firstPeriod: number;
   #renewAt = Number.POSITIVE_INFINITY;
-  #ownersChecked = 0;
   #failure: QuorateError | undefined;
   #timer: Scheduled | null = null;
   #wakeAt = Number.POSITIVE_INFINITY;
@@ -141,10 +137,6 @@ export class LeaseGroup {
       (shortest, { seconds }) => Math.min(shortest, safeMsOf(seconds)),
       Number.POSITIVE_INFINITY,
     );
-    const exposed = leases.filter((lease) => lease.exposed);
-    for (let left = Math.min(exposed.length, OWNERS_CHECKED_MAX); left > 0; left--) {
-      void this.#checkOwner(exposed[this.#ownersChecked++ % exposed.length] as KeptLease, timeoutMs);
-    }
     try {
       const kept = await this.#commands.repeat({ timeoutMs }, command, keptOf);
       this.#failure = undefined;
@@ -162,19 +154,6 @@ export class LeaseGroup {
       if (error instanceof QuorateError && error.code === "CLOSED") this.close();
       else if (this.#leases.size > 0) this.#renewBy(this.#now + shortestPeriodMs([...this.#leases.values()]) / SOONER);
     }
-  }
-
-  async #checkOwner(lease: KeptLease, timeoutMs: number): Promise<void> {
-    const command = () => ({ type: "lease", id: fromHex(lease.id), keys: false, after: null }) as const;
-    const isForeign = (result: StoreResult): boolean =>
-      result.type === "lease"
-        ? hex(result.lease.owner) !== this.#commands.service.clientId
-        : result.type === "refused" && result.code === "NOT_PERMITTED";
-    if (!(await this.#commands.repeat({ timeoutMs }, command, isForeign).catch(() => false))) return;
-    this.end(
-      lease.id,
-      new QuorateError("LEASE_NOT_FOUND", "the lease expired or was revoked, and another client has taken its id"),
-    );
   }
 }
 

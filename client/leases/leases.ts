@@ -1,8 +1,10 @@
 /** Grants, renews, revokes and lists leases (docs/internals/store.md, "Leases"). */
 
-import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import { isCounted } from "../../protocol/store/lease-ids.ts";
 import { leaseIdOf, secondsOf } from "../base/arguments.ts";
 import type {
   CallOptions,
@@ -13,41 +15,31 @@ import type {
   WriteOptions,
 } from "../base/kv-types.ts";
 import { Lease, type LeaseId } from "../base/lease.ts";
-import { expected, refusal } from "../base/results.ts";
+import { expected, levelTooLow, refusal } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
-import { LeaseGranting } from "./lease-granting.ts";
 import { keptOf, LeaseGroup, renewalMsMaxOf, safeMsOf } from "./lease-group.ts";
 
 export class Leases {
   readonly #commands: Commands;
-  readonly #granting: LeaseGranting;
   readonly #groups: LeaseGroup[] = [];
   #closed = false;
 
-  constructor(commands: Commands, random: (lengthBytes: number) => Uint8Array) {
+  constructor(commands: Commands) {
     this.#commands = commands;
-    this.#granting = new LeaseGranting(random);
   }
 
   async grant(seconds: number, options: WriteOptions): Promise<Lease> {
     const sentAt = this.#commands.clock.monotonicMs();
-    let { timeoutMs } = options;
-    const endsAt = timeoutMs === undefined ? undefined : sentAt + timeoutMs;
-    const granted = await this.#granting.grant(secondsOf(seconds), async (command) => {
-      const result = await this.#commands.write(
-        { ...options, timeoutMs },
-        () => command,
-        (answer) => answer,
-      );
-      if (endsAt !== undefined) timeoutMs = Math.max(1, endsAt - this.#commands.clock.monotonicMs());
-      return result;
-    });
+    const command = { type: "grantLease", id: null, seconds: secondsOf(seconds) } as const;
+    const granted = await this.#commands.write(options, () => command, expected("leaseGranted"));
+    // Another client could guess such an id, and take it over when the lease ends. The empty lease just expires.
+    if (isCounted(latin1(granted.id))) throw levelTooLow(SINCE.protectedLeases);
     return this.#keep(hex(granted.id), granted.seconds, sentAt);
   }
 
   #keep(id: LeaseId, seconds: number, sentAt: number): Lease {
     const safeUntil = sentAt + safeMsOf(seconds);
-    const kept = { id, seconds, safeUntil, exposed: this.#granting.choosesIds, over: new AbortController() };
+    const kept = { id, seconds, safeUntil, over: new AbortController() };
     this.#groupWithRoom().add(kept, sentAt);
     if (this.#closed) this.close();
     const lease: Lease = new Lease(kept, async () => void (await this.release(lease, {})));

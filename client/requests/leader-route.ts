@@ -142,7 +142,7 @@ export class LeaderRoute {
 
   isBulk(bytes: number): boolean {
     const uploads = this.#replicas.connections[this.#position]?.uploads;
-    return uploads?.gateway.largeRequests === true && bytes > (uploads.slow ? PART_BYTES : DIRECT_BYTES_MAX);
+    return uploads ? bytes > (uploads.slow ? PART_BYTES : DIRECT_BYTES_MAX) : false;
   }
 
   choose(bytes: number, now: number): Route {

@@ -63,8 +63,7 @@ export class ProgressReports {
     this.pauseMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, spanMs / 4));
     for (const [position, connection] of this.#replicas.connections.entries()) {
       const { uploads } = connection;
-      if (!uploads?.gateway.uploadGrants || this.#asked.has(uploads) || entry.votes.at(position)?.status === "OK")
-        continue;
+      if (!uploads || this.#asked.has(uploads) || entry.votes.at(position)?.status === "OK") continue;
       if (connection.send(repeatOf(entry, "progress"))) this.#asked.set(uploads, now);
     }
   }

@@ -210,11 +210,11 @@ export class Sender {
     return this.#ask(entry, position);
   }
 
-  /** Sends a REPEAT. Returns false if the request or the replica does not support it. */
+  /** Sends a REPEAT. Returns false if the request does not support it, or the replica is not connected. */
   #ask(entry: InFlight, position: number): boolean {
     const connection = this.#replicas.connections[position];
     const delivery = this.#deliveryOf(entry, position);
-    if (!delivery || !connection?.uploads?.gateway.largeRequests) return false;
+    if (!delivery || !connection?.ready) return false;
     delivery.asked = connection.send(repeatOf(entry, "repeat"));
     return true;
   }

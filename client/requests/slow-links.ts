@@ -46,7 +46,7 @@ export class SlowLinks {
     this.#negotiatedAt ??= now + NEGOTIATION_MS + NEGOTIATION_HANDSHAKES * replicas.handshakeMs;
     if (now >= this.#negotiatedAt) return false;
     return replicas.connections.some(({ uploads, fault, collectorHint }) => {
-      return uploads ? uploads.gateway.largeRequests && collectorHint === null : fault === null;
+      return uploads ? collectorHint === null : fault === null;
     });
   }
 

@@ -119,7 +119,7 @@ function slotOf({ kind, sequence }: Reply): number {
   return (sequence % RECENT_MAX) + (kind === "unordered" ? RECENT_MAX : 0);
 }
 
-/** A replica replaces a large value with a refusal until CAN_LARGE_VALUES has arrived on the connection. */
+/** After a reconnect, a correct replica of commit 77820643 may still send `UNREADABLE_VALUE`. */
 function dependsOnConnection(result: Uint8Array): boolean {
   const refusal = encodeStoreResult(UNREADABLE_VALUE);
   return isLarge(result) || resultsIn(result).some((each) => sameBytes(each, refusal));

@@ -9,7 +9,7 @@ import { deadlineOf, timeoutOf } from "../base/arguments.ts";
 import type { RequestId } from "../base/errors.ts";
 import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts";
 import { CALL, checkOptions, invalidCall, kindOf } from "../base/options.ts";
-import type { QuorumListener, QuorumNews } from "../base/quorum-news.ts";
+import type { QuorumListener } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
 import type { ReplicaReply, Tally } from "../requests/call.ts";
@@ -110,11 +110,6 @@ export class ServiceProxy implements AsyncDisposable {
   /** This client's id: 64 hexadecimal digits. */
   get clientId(): string {
     return hex(this.#session.client);
-  }
-
-  /** @internal @see Session.secretDigest */
-  secretDigest(bytes: Uint8Array): Uint8Array {
-    return this.#session.secretDigest(bytes);
   }
 
   /** The newest view of the cluster that this client knows; see `Kv.view`. */
@@ -234,8 +229,8 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /** @internal Use `Kv.watch()`. */
-  watch(wanted: Wanted, after: number, news?: QuorumNews): Subscription {
-    return this.#session.watch(wanted, after, news);
+  watch(wanted: Wanted, after: number): Subscription {
+    return this.#session.watch(wanted, after);
   }
 
   /** @internal */

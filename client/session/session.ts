@@ -3,7 +3,7 @@
  * each command. Each is settled exactly once: by a quorum, the timeout, the caller's signal or `close()`.
  */
 
-import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -16,7 +16,7 @@ import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { decodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import { inBackground } from "../base/background.ts";
 import type { Clock, Transport } from "../base/ports.ts";
-import type { QuorumListener, QuorumNews } from "../base/quorum-news.ts";
+import type { QuorumListener } from "../base/quorum-news.ts";
 import { Credentials } from "../connections/credentials.ts";
 import { type ReplicaState, Replicas } from "../connections/replicas.ts";
 import { ViewFollower, type ViewStore } from "../connections/view-follower.ts";
@@ -167,12 +167,6 @@ export class Session {
     this.#replicas.open(opening.number);
   }
 
-  /** A digest that only the holders of this client's key can compute. */
-  secretDigest(bytes: Uint8Array): Uint8Array {
-    const { crypto, identity } = this.#options;
-    return bytesOf(crypto.sha256(concat([utf8("quorate/secret-digest/1"), identity.boxSecret, bytes])));
-  }
-
   get chain(): ViewChain {
     return this.#views.chain;
   }
@@ -270,9 +264,9 @@ export class Session {
   }
 
   /** Begins with the first revision above `after`. @throws QuorateError CLOSED, BUSY */
-  watch(wanted: Wanted, after: number, news?: QuorumNews): Subscription {
+  watch(wanted: Wanted, after: number): Subscription {
     if (this.#closed) throw closed();
-    return this.#watches.open(wanted, after, news);
+    return this.#watches.open(wanted, after);
   }
 
   /** Aborts with CLOSED. */

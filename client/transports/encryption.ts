@@ -1,7 +1,7 @@
 /**
  * The client's end of the encryption, a layer between a `Connection` and a WebSocket (protocol section 2,
- * "Encryption"). If the gateway can encrypt, AUTH begins a handshake. From then on only the gateway can read what the
- * client sends, and the client gets only what the gateway sent, in order.
+ * "Encryption"). AUTH begins a handshake, and a gateway that offers none gets no AUTH. From then on only the gateway
+ * can read what the client sends, and the client gets only what the gateway sent, in order.
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -18,7 +18,7 @@ import {
   handshakePrologue,
 } from "../../protocol/gateway/client-handshake.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
+import { type Channel, type ChannelEvents, type Transport, UNENCRYPTED } from "../base/ports.ts";
 
 /**
  * Passed on in place of a tampered frame. Being malformed, it makes the connection count a fault and close the channel.
@@ -33,10 +33,11 @@ class EncryptedChannel implements Channel {
   readonly #crypto: Crypto;
   readonly #member: Member;
   readonly #channel: Channel;
-  /** Null if the gateway cannot encrypt. */
+  /** Null before HELLO. */
   #prologue: Uint8Array | null = null;
   #handshake: NoiseHandshake | null = null;
   #cipher: FrameCipher | null = null;
+  #refused = false;
   /** Frames queued until the handshake completes. */
   readonly #waiting: Uint8Array[] = [];
 
@@ -45,8 +46,11 @@ class EncryptedChannel implements Channel {
     this.#crypto = crypto;
     this.#member = member;
     this.#channel = transport.open(member, {
-      onFrame: (bytes) => events.onFrame(this.#received(bytes)),
-      onClosed: (closed) => events.onClosed(closed),
+      onFrame: (bytes) => {
+        const frame = this.#refused ? null : this.#received(bytes);
+        if (frame) events.onFrame(frame);
+      },
+      onClosed: (closed) => events.onClosed(this.#refused ? UNENCRYPTED : closed),
     });
   }
 
@@ -56,14 +60,6 @@ class EncryptedChannel implements Channel {
 
   get arrivingBytes(): number | undefined {
     return this.#channel.arrivingBytes;
-  }
-
-  get encrypted(): boolean {
-    return this.#cipher !== null;
-  }
-
-  get encrypts(): boolean {
-    return this.#prologue !== null;
   }
 
   send(frame: Uint8Array): void {
@@ -80,21 +76,21 @@ class EncryptedChannel implements Channel {
     this.#channel.close();
   }
 
-  #received(bytes: Uint8Array): Uint8Array {
+  /** Null for a HELLO that is refused. */
+  #received(bytes: Uint8Array): Uint8Array | null {
     if (this.#cipher) return payloadOf(this.#cipher.open(bytes)) ?? BROKEN;
     if (this.#handshake) {
       if (bytes[0] === GATEWAY_HANDSHAKE) return this.#complete(this.#handshake, bytes);
       return frameTypeOf(bytes) === "LINKS" ? bytes : BROKEN;
     }
     const hello = frameTypeOf(bytes) === "HELLO" ? decodeGatewayFrame(bytes) : null;
-    if (
-      hello &&
-      !isRejection(hello) &&
-      hello.type === "HELLO" &&
-      encryptsIn(this.#crypto, hello.cluster, hello.nonce)
-    ) {
-      this.#prologue = handshakePrologue(hello.cluster, bytes);
+    if (!hello || isRejection(hello) || hello.type !== "HELLO") return bytes;
+    if (!encryptsIn(this.#crypto, hello.cluster, hello.nonce)) {
+      this.#refused = true;
+      this.#channel.close();
+      return null;
     }
+    this.#prologue = handshakePrologue(hello.cluster, bytes);
     return bytes;
   }
 

@@ -14,7 +14,11 @@ import { levelTooLow, refusal, unexpected } from "../base/results.ts";
  * - A refusal needs a quorum, because a lagging member may not know the client's new rights yet.
  * - BUSY ends only a `shared` stream, which is then split. A single watch retries later.
  */
-export function endOfWatch(view: View, ends: readonly (StoreResult | null)[], shared = false): QuorateError | null {
+export function endOfWatch(
+  view: View,
+  ends: readonly (StoreResult | null)[],
+  { shared, stamps }: { readonly shared: boolean; readonly stamps: boolean },
+): QuorateError | null {
   const counts = new Map<string, number>();
   for (const end of ends) {
     if (end === null) continue;
@@ -23,15 +27,15 @@ export function endOfWatch(view: View, ends: readonly (StoreResult | null)[], sh
     counts.set(reason, count);
     const isBusy = end.type === "refused" && end.code === "BUSY";
     const needed = end.type === "refused" && !isBusy ? view.quorum : view.blocking;
-    if (count >= needed && (shared || !isBusy)) return errorOf(end);
+    if (count >= needed && (shared || !isBusy)) return errorOf(end, stamps);
   }
   return null;
 }
 
-function errorOf(end: StoreResult): QuorateError {
+function errorOf(end: StoreResult, stamps: boolean): QuorateError {
   if (end.type === "compacted") return compacted(null);
   if (end.type !== "refused") return unexpected(`"${end.type}" to a watch`);
-  return end.message === NO_COMMAND.message ? levelTooLow(SINCE.store) : refusal(end);
+  return end.message === NO_COMMAND.message ? levelTooLow(stamps ? SINCE.stamps : SINCE.store) : refusal(end);
 }
 
 /** `oldest` is the oldest readable revision, or null if unknown. */

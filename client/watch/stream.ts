@@ -325,7 +325,7 @@ export class Stream {
     const error = endOfWatch(
       view,
       this.#asked.map(({ end }) => end),
-      this.#options.shared,
+      { shared: this.#options.shared, stamps: this.#options.wanted.stamps === true },
     );
     if (error === null) this.#giveUp(position);
     else {

@@ -61,8 +61,8 @@ export class Watches implements Post {
     this.#options = options;
   }
 
-  /** `news` is that of a watch which this one replaces. @throws QuorateError BUSY, REFUSED, CLUSTER_MISMATCH */
-  open(wanted: Wanted, after: number, news: QuorumNews = this.#options.replicas.news.copy()): Subscription {
+  /** @throws QuorateError BUSY, REFUSED, CLUSTER_MISMATCH */
+  open(wanted: Wanted, after: number): Subscription {
     const ending = this.#options.replicas.ending ?? this.#options.floor.error;
     if (ending) throw ending;
     if (this.#watches.size >= WATCH_RANGES_MAX) {
@@ -70,6 +70,7 @@ export class Watches implements Post {
       throw new QuorateError("BUSY", message);
     }
     const feed = new Feed(() => this.#join(watch));
+    const news = this.#options.replicas.news.copy();
     const watch: Watch = { wanted, feed, news, after, groupMax: WATCH_RANGES_MAX };
     this.#watches.set(watch, null);
     this.#join(watch);

@@ -12,7 +12,6 @@ export const FOUNDING_LEVEL = 0;
 /** The first level at which each rule applies. The rows of released levels never change. */
 export const SINCE = {
   clientEviction: 1,
-  leaderMovesTime: 1,
   levelQuery: 1,
   /** History, transactions, watches and leases. */
   store: 2,
@@ -115,6 +114,9 @@ export const SINCE = {
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));
+
+/** Below this level, clients support only status, backups, plain reads and the upgrade. */
+export const LEVEL_SUPPORTED_MIN = 11;
 
 /** The replicated state entry that holds the current level. It does not exist at level 0. */
 export const LEVEL_ENTRY = "mlevel";

@@ -207,7 +207,7 @@ export const LEASE_SECONDS_MAX = 9_000_000_000;
 /** Maximum number of watched ranges per connection and per replica. */
 export const WATCH_RANGES_MAX = 1_024;
 export const WATCH_RANGES_TOTAL_MAX = 100_000;
-/** Maximum changes per watch answer. A single revision may exceed it if the client has sent CAN_LARGE_ANSWERS. */
+/** Maximum changes per watch answer. A single revision may exceed it. */
 export const WATCH_CHANGES_MAX = 16_384;
 export const REVISION_CHANGES_MAX: number = RANGE_DELETED_KEYS_MAX + EARLIER_LIMITS.txnParts;
 

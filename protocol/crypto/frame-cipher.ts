@@ -29,15 +29,15 @@ export const GCM_BYTES_MIN = 1_024;
 export const GCM_MARK = 0x80;
 
 /** Whether the peer supports AES-GCM. "unknown" lasts until `acceptGcm` or the peer's first AES-GCM frame. */
-export type GcmSupport = "yes" | "no" | "unknown";
+export type GcmSupport = "yes" | "unknown";
 /** Why a frame does not open: it was replayed, lost or out of order, or it was changed. */
 export type FrameFault = "COUNTER" | "MAC";
 
-/** The keys of one direction. `stream` is null without encryption, and `gcm` without AES-GCM. */
+/** The keys of one direction. */
 interface FrameKeys {
   readonly mac: MacKey;
-  readonly stream: KeyStream | null;
-  readonly gcm: Uint8Array | null;
+  readonly stream: KeyStream;
+  readonly gcm: Uint8Array;
 }
 
 const NO_PARTS: readonly Uint8Array[] = [];
@@ -63,22 +63,12 @@ export class FrameCipher {
       return {
         mac: crypto.macKey(bytes.subarray(0, KEY_BYTES)),
         stream: crypto.keyStream(bytes.subarray(KEY_BYTES, 2 * KEY_BYTES)),
-        gcm: gcm === "no" ? null : bytes.subarray(2 * KEY_BYTES),
+        gcm: bytes.subarray(2 * KEY_BYTES),
       };
     };
     const cipher = new FrameCipher(crypto, { send: derived(keys.send), receive: derived(keys.receive) });
     if (gcm === "yes") cipher.#gcmBytesMin = GCM_BYTES_MIN;
     return cipher;
-  }
-
-  /** For a link to a release that cannot encrypt: frames have only their MAC and counter. */
-  static plain(crypto: Crypto, keys: { readonly send: MacKey; readonly receive: MacKey }): FrameCipher {
-    const only = (mac: MacKey): FrameKeys => ({ mac, stream: null, gcm: null });
-    return new FrameCipher(crypto, { send: only(keys.send), receive: only(keys.receive) });
-  }
-
-  get encrypts(): boolean {
-    return this.#send.stream !== null;
   }
 
   /**
@@ -105,10 +95,9 @@ export class FrameCipher {
     this.#sent++;
     writeU32(sealed, MAC_BYTES, Math.floor(this.#sent / U32_RANGE));
     writeU32(sealed, MAC_BYTES + 4, this.#sent);
-    if (gcm && start.length + (rest?.length ?? 0) >= this.#gcmBytesMin)
-      return this.#sealWithGcm(gcm, sealed, start, rest);
-    sealed.set(stream ? stream(start) : start, SEAL_BYTES);
-    const last = rest && stream ? stream(rest) : rest;
+    if (start.length + (rest?.length ?? 0) >= this.#gcmBytesMin) return this.#sealWithGcm(gcm, sealed, start, rest);
+    sealed.set(stream(start), SEAL_BYTES);
+    const last = rest && stream(rest);
     const mac = this.#crypto.mac(key, sealed.subarray(MAC_BYTES), last ?? undefined);
     for (let index = 0; index < MAC_BYTES; index++) sealed[index] = mac.charCodeAt(index);
     return last ? [last] : NO_PARTS;
@@ -128,7 +117,7 @@ export class FrameCipher {
     return parts.slice(first.length);
   }
 
-  /** The payload is in new memory, unless the cipher is plain or the caller allows it to `overwrite` the frame. */
+  /** The payload is in new memory, unless the caller allows it to `overwrite` the frame. */
   open(sealed: Uint8Array, options?: { readonly overwrite: boolean }): Uint8Array | FrameFault {
     if (sealed.length < SEAL_BYTES) return "MAC";
     const gcm = sealed[MAC_BYTES] === GCM_MARK ? this.#receive.gcm : null;
@@ -149,8 +138,7 @@ export class FrameCipher {
     let difference = 0;
     for (let index = 0; index < MAC_BYTES; index++) difference |= mac.charCodeAt(index) ^ (sealed[index] as number);
     if (difference !== 0) return null;
-    const payload = sealed.subarray(SEAL_BYTES);
-    return stream ? stream(payload) : payload;
+    return stream(sealed.subarray(SEAL_BYTES));
   }
 }
 

@@ -17,19 +17,17 @@ export interface AdminRequest {
   readonly cluster: Digest;
   readonly replica: number;
   readonly timestampMs: number;
-  /**
-   * "SEALED" marks an encrypted request. The method is signed so that an attacker cannot re-encrypt a plain request and
-   * read the answer.
-   */
-  readonly method: "GET" | "SEALED";
   /** Includes the query string. */
   readonly path: string;
   readonly body?: Uint8Array;
 }
 
+/** Signed, so that an attacker cannot seal a plain request of an old client and read the answer. */
+const SEALED = utf8("SEALED");
+
 export function adminStatement(request: AdminRequest): Uint8Array {
   const writer = writeTag(new Writer(256), "quorate/admin/1", request.cluster).u32(request.replica);
-  writer.u53(request.timestampMs).bytes(utf8(request.method)).bytes(utf8(request.path));
+  writer.u53(request.timestampMs).bytes(SEALED).bytes(utf8(request.path));
   return writer.raw(request.body ?? EMPTY).finish();
 }
 
@@ -58,6 +56,8 @@ export function parseAuthorization(text: string): Authorization | null {
   if (keys === undefined || timestampMs === undefined || signature === undefined) return null;
   return { keys: publicKeysFrom(fromHex(keys)), timestampMs: Number(timestampMs), signature: fromHex(signature) };
 }
+
+export const SEAL = "encrypt and sign the request, as kv does";
 
 export interface SignedGet {
   readonly path: string;
@@ -89,14 +89,14 @@ export function refusalOf(
   refuses: (keys: PublicKeys) => string | null,
 ): string | null {
   const claim = parseAuthorization(authorization);
-  if (!claim) return "sign the request: Authorization: Quorate <keys>:<milliseconds>:<signature>";
+  if (!claim || !sealed) return SEAL;
   const { keys, timestampMs, signature } = claim;
   const fits = (ms: number | null = null): boolean => ms !== null && Math.abs(ms - timestampMs) <= ADMIN_REQUEST_MS_MAX;
   if (!fits(nowMs()) && !fits(toldMs?.()))
     return "the request's timestamp is too far from the current time; check the clocks";
   const why = refuses(keys);
   if (why !== null) return why;
-  const asked = { path: query === "" ? path : `${path}?${query}`, method: sealed ? "SEALED" : "GET" } as const;
-  const statement = adminStatement({ cluster, replica, timestampMs, body, ...asked });
+  const url = query === "" ? path : `${path}?${query}`;
+  const statement = adminStatement({ cluster, replica, timestampMs, body, path: url });
   return crypto.verify(keys.signKey, statement, signature) ? null : "the signature is invalid";
 }

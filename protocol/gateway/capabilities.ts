@@ -30,7 +30,7 @@ const SIGNALS = {
   BLIND_PING: 0xffff_fff9,
   /** The client can decode the values that level 6 allows. */
   CAN_LARGE_VALUES: 0xffff_fff0,
-  /** Answered with CAPABILITIES. */
+  /** Answered with CAPABILITIES. This SDK needs no capability that a gateway may lack, and so does not ask. */
   ASK_CAPABILITIES: 0xffff_ffef,
 } as const;
 const NOTICE = 0xffff_fff8;
@@ -75,39 +75,21 @@ export interface CollectorHint {
   readonly full: boolean;
 }
 
-export interface Capabilities {
-  /** The gateway accepts SEALED frames. */
-  readonly sealedRequests: boolean;
-  /** The gateway accepts PART and REPEAT frames. */
-  readonly largeRequests: boolean;
-  /** The gateway also accepts UPLOAD, and reports progress. */
-  readonly uploadGrants: boolean;
-}
-
-/**
- * Gateway frames that are encoded as LINKS. A field is null if the gateway has no value for it, or is too old to know
- * the signal.
- */
+/** Gateway frames that are encoded as LINKS. A field is null if the gateway has no value for it. */
 export type SignalAnswer =
   | { readonly type: "ADDRESSES"; readonly list: Uint8Array | null }
   | { readonly type: "LEADER"; readonly hint: CollectorHint | null }
   /** `serves`: the replica answers reads, and has links to enough members for a quorum. */
-  | { readonly type: "PONG"; readonly serves: boolean | null }
+  | { readonly type: "PONG"; readonly serves: boolean }
   /** Sent unsolicited to a client that pings: the size of the next frame, or 0 as a keepalive. */
-  | { readonly type: "NOTICE"; readonly frameBytes: number }
-  /** An older gateway has no capabilities. */
-  | ({ readonly type: "CAPABILITIES" } & Capabilities)
-  /** An older gateway's empty answer to a `CAN_` signal. A gateway that knows the capability does not answer. */
-  | { readonly type: "UNKNOWN_CAPABILITY" };
+  | { readonly type: "NOTICE"; readonly frameBytes: number };
 
 const HINT_BYTES = 9;
 const COLLECTS = 1;
 const FULL = 2;
 const DIRECT = 4;
-/** Bits of the first byte of CAPABILITIES. Unknown bits and further bytes are ignored. */
-const SEALED_REQUESTS = 1;
-const LARGE_REQUESTS = 2;
-const UPLOAD_GRANTS = 4;
+/** The bits of CAPABILITIES, which every gateway has: sealed requests, large requests and upload grants. */
+const CAPABILITIES = 1 | 2 | 4;
 
 const writer = new Writer(1024);
 
@@ -141,10 +123,8 @@ export function encodePong(ping: PingName, serves: boolean): Uint8Array {
   return encodeLinks(SIGNALS[ping], [Uint8Array.of(Number(serves))]);
 }
 
-export function encodeCapabilities({ sealedRequests, largeRequests, uploadGrants }: Capabilities): Uint8Array {
-  const bits =
-    (sealedRequests ? SEALED_REQUESTS : 0) | (largeRequests ? LARGE_REQUESTS : 0) | (uploadGrants ? UPLOAD_GRANTS : 0);
-  return encodeLinks(SIGNALS.ASK_CAPABILITIES, [Uint8Array.of(bits)]);
+export function encodeCapabilities(): Uint8Array {
+  return encodeLinks(SIGNALS.ASK_CAPABILITIES, [Uint8Array.of(CAPABILITIES)]);
 }
 
 export function encodeNotice(frameBytes: number): Uint8Array {
@@ -174,18 +154,11 @@ export function readLinks(reader: Reader): Links | SignalAnswer {
       return { type: "LEADER", hint: content?.length === HINT_BYTES ? readHint(new Reader(content)) : null };
     case SIGNALS.PING:
     case SIGNALS.BLIND_PING:
-      return { type: "PONG", serves: content ? content[0] === 1 : null };
-    case SIGNALS.ASK_CAPABILITIES:
-      return {
-        type: "CAPABILITIES",
-        sealedRequests: ((content?.[0] ?? 0) & SEALED_REQUESTS) !== 0,
-        largeRequests: ((content?.[0] ?? 0) & LARGE_REQUESTS) !== 0,
-        uploadGrants: ((content?.[0] ?? 0) & UPLOAD_GRANTS) !== 0,
-      };
+      return { type: "PONG", serves: content?.[0] === 1 };
     case NOTICE:
       return { type: "NOTICE", frameBytes: content?.length === 4 ? Math.min(readU32(content, 0), FRAME_BYTES_MAX) : 0 };
     default:
-      return SIGNAL_OF.has(fromView) ? { type: "UNKNOWN_CAPABILITY" } : { type: "LINKS", fromView, links };
+      return { type: "LINKS", fromView, links };
   }
 }
 

@@ -232,20 +232,15 @@ export function encodeAuth(auth: Omit<Auth, "type">): Uint8Array {
   return writer.raw(auth.signature ?? EMPTY).finish();
 }
 
-/**
- * The bytes that an AUTH's MAC covers. The nonce prevents replays. Encrypted handshakes use a separate tag, so that an
- * attacker cannot reuse a plaintext AUTH in one.
- */
+/** The bytes that an AUTH's MAC covers. The nonce prevents replays. */
 export function authStatement(fields: {
   cluster: Digest;
   replica: number;
   nonce: Uint8Array;
   client: Digest;
   session: number;
-  encrypted: boolean;
 }): Uint8Array {
-  const tag = fields.encrypted ? "quorate/connect-encrypted/1" : "quorate/connect/1";
-  writeTag(writer.reset(), tag, fields.cluster).u32(fields.replica).raw(fields.nonce);
+  writeTag(writer.reset(), "quorate/connect-encrypted/1", fields.cluster).u32(fields.replica).raw(fields.nonce);
   return writer.rawLatin1(fields.client).u53(fields.session).finish();
 }
 

@@ -1,7 +1,7 @@
 /**
- * Extensions to the first release's client handshake (HELLO, AUTH and WELCOME):
- * - The nonce of HELLO has 16 random bytes, the cluster's time (protocol section 3, "Client clocks"), whether the
- *   gateway can encrypt, and 8 bytes of a hash over these. The MAC of AUTH covers the nonce, so the gateway refuses a
+ * The nonce and the encryption of the client handshake (HELLO, AUTH and WELCOME):
+ * - The nonce of HELLO has 16 random bytes, the cluster's time (protocol section 3, "Client clocks"), a flag that
+ *   the gateway encrypts, and 8 bytes of a hash over these. The MAC of AUTH covers the nonce, so the gateway refuses a
  *   client whose HELLO was changed.
  * - Two frames begin the encryption (section 2, "Encryption"). The first one contains the AUTH, and the second one the
  *   WELCOME.
@@ -33,22 +33,15 @@ assert(RANDOM_BYTES + TIME_BYTES + CHECK_BYTES === NONCE_BYTES, "a nonce has roo
 
 /** The flag uses the first byte of the time field, which needs only the other seven. */
 const ENCRYPTS_AT = RANDOM_BYTES;
-/**
- * The value 1 is an earlier version of the encryption, in which an attacker could reuse a client's AUTH (see
- * `authStatement`). Clients do not encrypt with it.
- */
+/** The value 1 is an earlier encryption, in which an attacker could reuse a client's AUTH. Clients refuse it. */
 const ENCRYPTS = 2;
 
 /** `timeMs` is Unix time in milliseconds. */
-export function nonceAt(
-  crypto: Crypto,
-  cluster: Digest,
-  { timeMs, encrypts }: { readonly timeMs: number; readonly encrypts: boolean },
-): Uint8Array {
+export function nonceAt(crypto: Crypto, cluster: Digest, timeMs: number): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   nonce.set(crypto.random(RANDOM_BYTES));
   nonce.set(new Writer(TIME_BYTES).u53(Math.max(0, Math.floor(timeMs))).view(), RANDOM_BYTES);
-  nonce[ENCRYPTS_AT] = encrypts ? ENCRYPTS : 0;
+  nonce[ENCRYPTS_AT] = ENCRYPTS;
   writeLatin1(nonce, NONCE_BYTES - CHECK_BYTES, checkOf(crypto, cluster, nonce));
   return nonce;
 }

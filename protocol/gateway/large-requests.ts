@@ -1,11 +1,11 @@
 /**
  * Frames that avoid sending a large request twice over one connection (protocol section 3, "Slow links"). A client may
- * send them after WELCOME to a gateway with the capability `largeRequests`.
+ * send them after WELCOME.
  *
  * client PART -> gateway PART_ACK
  * client REPEAT -> gateway REQUEST_STATE, after a REPLY if there is one
  *
- * With the capability `uploadGrants` also:
+ * To make uploads take turns:
  *
  * client UPLOAD -> gateway GRANT, when the client may send the rest
  * client REPEAT that asks for progress -> gateway PROGRESS, after a REPLY if there is one
@@ -53,7 +53,7 @@ export interface Grant {
 
 /**
  * Encoded by index. Only "repeat" stands for the request itself; the others change nothing.
- * - "probe" comes from the level-7 SDK.
+ * - "probe" is not sent any more, and only holds its index.
  * - "progress" is answered with PROGRESS.
  */
 const REPEAT_PURPOSES = ["repeat", "probe", "progress"] as const;
@@ -71,9 +71,8 @@ export interface Repeat {
 /**
  * Encoded by index.
  * - "unwanted": the replica has the request, has answered it, or would drop it now.
- * - "expected": it is missing, but large proposals are arriving. Only a probe gets this answer.
  */
-const BODY_STATES = ["missing", "unwanted", "expected"] as const;
+const BODY_STATES = ["missing", "unwanted"] as const;
 export type BodyState = (typeof BODY_STATES)[number];
 
 export interface RequestState {

@@ -15,12 +15,6 @@ export const SEALED_PATH = "/sealed";
 /** The HTTP status for a missing or refused key. */
 export const FORBIDDEN = 403;
 
-/**
- * Marks a signed request that `kv` sends without encryption because the replica seems too old. A replica that can
- * encrypt refuses it as a downgrade attack. The signature covers the parameter.
- */
-export const UNSEALED_PARAMETER = "unsealed";
-
 const TEXT_BYTES_MAX = 4_096;
 
 export interface SealedRequest {

@@ -64,18 +64,8 @@ export function splitInstance(body: Uint8Array): { readonly instance: number | n
 const key = bytes({ min: NAMED_KEY_BYTES, max: NAMED_KEY_BYTES });
 const naming = record({ key, name: text({ max: NAME_LENGTH_MAX }) });
 
-/** Reads the names of keys after `after`, in key order. */
-export const NAMES_READ = read(
-  "names",
-  record({ after: nullable(key) }),
-  record({ names: list(naming, { max: NAMES_PAGE_MAX }), more: bool }),
-);
-
 /** The names of the view's members, then of its administrators. */
 export const VIEW_NAMES_READ = read("view-names", record({}), list(naming, { max: REPLICAS_MAX + ADMINISTRATORS_MAX }));
-
-/** Lists the clients like a LIST statement, but with `number` and `nowMs` set to 0. */
-export const CLIENTS_READ = read("clients", record({ after: nullable(key) }), bytes({ max: ANSWER_BYTES_MAX }));
 
 const partyName = text({ max: NAME_LENGTH_MAX });
 
@@ -93,6 +83,7 @@ export const SETTLED_NAMES_READ = read(
   }),
 );
 
+/** `listing` is like the result of a LIST statement, but with `number` and `nowMs` set to 0. */
 export const SETTLED_CLIENTS_READ = read(
   "settled-clients",
   record({ after: nullable(key) }),
@@ -117,7 +108,7 @@ export const MANAGED_CLIENTS_READ = read(
 
 /** Reads up to `count` entries of the statement log that precede both `instance` and `position`. */
 export const RECORD_READ = read(
-  "record",
+  "whole-record",
   record({ instance: u53, position: u53, count: u32 }),
   record({
     /** Newest first; see `decodeRecordEntry`. */
@@ -131,11 +122,8 @@ export const RECORD_READ = read(
   }),
 );
 
-/**
- * Like `RECORD_READ`, but includes APPLY statements (level 7). `RECORD_READ` returns a placeholder for them, which
- * older releases can decode.
- */
-export const WHOLE_RECORD_READ: typeof RECORD_READ = { ...RECORD_READ, path: "/governance/whole-record" };
+/** The SDK of commit 77820643 asks at this path below level 7. */
+export const EARLY_RECORD_READ: typeof RECORD_READ = { ...RECORD_READ, path: "/governance/record" };
 
 const verdictSchema = union({
   /** The statement's number is still unused. */

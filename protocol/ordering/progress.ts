@@ -8,7 +8,7 @@ export type BulkType = "PROPOSE" | "SYNC" | "BATCH" | "FORWARD" | "HISTORY" | "M
 
 /** `bytes` more of an unfinished message have arrived. Its content may still turn out to be invalid. */
 export interface Progress {
-  /** Null for a peer on an earlier release, whose partial frames are not authenticated. */
+  /** Null only below flow control, where a partial frame does not show its message. */
   readonly type: BulkType | null;
   readonly bytes: number;
 }

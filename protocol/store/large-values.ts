@@ -1,10 +1,9 @@
 /**
- * Level 6 allows values that earlier releases cannot decode (docs/internals/store.md, "Large values"). Below that
- * level, a command with such a value is invalid. A client on an earlier release gets an error in place of the value.
+ * Below level 6, a command with a large value is invalid (docs/internals/store.md, "Large values").
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
 
-/** Not a request failure: a transaction with this result was still executed. */
+/** What a replica of commit 77820643 sends in place of a large value, until it has received CAN_LARGE_VALUES. */
 export const UNREADABLE_VALUE = {
   type: "refused",
   code: "DECODE_FAILED",
@@ -13,10 +12,6 @@ export const UNREADABLE_VALUE = {
 
 export function isLarge(bytes: Uint8Array | null): boolean {
   return bytes !== null && bytes.length > EARLIER_DECODED_BYTES_MAX;
-}
-
-export function hasLargeValue({ value }: { readonly value: Uint8Array | null }): boolean {
-  return isLarge(value);
 }
 
 /** The fields of a command that can hold a value. A transaction's operations are checked as separate commands. */

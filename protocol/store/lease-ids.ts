@@ -28,11 +28,6 @@ export function reservedIndexOf(cluster: Digest, id: string): number | null {
   return (place - placeOf(cluster) + RESERVED_IDS) % RESERVED_IDS;
 }
 
-/** `random` must have at least six bytes. */
-export function randomReservedId(random: Uint8Array): string {
-  return reservedAt(placeOf(latin1(random)));
-}
-
 /** Whether the id is among the first `count` that replicas choose below level 6. */
 export function isCounted(id: string, count = Number.MAX_SAFE_INTEGER): boolean {
   return numberIn(id, id.length) <= count;

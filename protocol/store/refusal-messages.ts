@@ -135,11 +135,6 @@ export const LEASE_CHOSEN_TEXT =
 export const LEASE_SHARED_TEXT =
   "this client has no such lease: it holds another client's keys with a TTL; a client with all rights can revoke it by naming its owner";
 
-/** True for `LEASE_CHOSEN_TEXT` and `LEASE_SHARED_TEXT`. */
-export function reportsForeignLease(message: string): boolean {
-  return message.includes("another client");
-}
-
 /** True for `LEASE_SHARED_TEXT`. */
 export function reportsSharedLease(message: string): boolean {
   return message.includes("keys with a TTL");

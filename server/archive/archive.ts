@@ -60,8 +60,6 @@ export interface ArchivingReplica {
   queuedBytes(to: ReplicaId): number;
   /** Whether requests wait to be ordered or executed. */
   hasRequests(): boolean;
-  /** The last instance that a member claims to have decided. */
-  decidedBy(member: ReplicaId): number | undefined;
   /** Called when a quorum of other replicas agrees on a state that differs from ours. */
   leave(ending: { readonly type: "repair"; readonly store: "state"; readonly reason: string }): void;
   failed(error: unknown): void;
@@ -157,9 +155,7 @@ export class Archive {
         measure: this.#measureState,
         hasRoot: (instance) => this.status.checkpoints.computing || this.#checkpoints.roots()[0]?.instance === instance,
         takeRoot: () => this.#checkpoints.takeTimedRoot(),
-        decidedBy: (member) => replica.decidedBy(member),
         place: serving.place,
-        send: serving.send,
         broadcast: (message) => replica.broadcast(message),
       },
     });

@@ -63,14 +63,6 @@ export class SplitAlarm {
     this.#compare(kind, instance);
   }
 
-  /** The members whose root is missing, if this replica has its own and no quorum shares it. */
-  awaitedRoots(instance: number): ReplicaId[] {
-    const { said, agreed } = this.#comparisons.root;
-    const has = (id: ReplicaId): boolean => said.get(id)?.has(instance) ?? false;
-    if (agreed >= instance || !has(this.#self)) return [];
-    return this.#view.members.map(({ id }) => id).filter((id) => !has(id));
-  }
-
   /** Raises or clears the alarm. Returns it if it is new. */
   check(): Alarm | null {
     const lasting = Object.values(this.#comparisons)

@@ -19,7 +19,6 @@ import { isEarlyRootDue, isSummaryDue, rootSpacingMs, type StateSize } from "./t
 
 /** Writes count as stopped if the revision is unchanged for this long. Without any batch, the replica is *at rest*. */
 const QUIET_US = 10_000_000;
-const ASK_US = 5_000_000;
 const NO_RESULTS: Digest = "\0".repeat(DIGEST_BYTES);
 
 type Summary = Pick<MessageOf<"SUMMARY">, "instance" | "revision" | "results">;
@@ -29,10 +28,7 @@ export interface SplitWatchPort {
   /** Whether a root at this instance exists, or any root is being computed. */
   hasRoot(instance: number): boolean;
   takeRoot(): void;
-  /** The last instance that a member claims to have decided. */
-  decidedBy(member: ReplicaId): number | undefined;
   place(): { readonly view: number; readonly regency: number };
-  send(to: ReplicaId, message: Message): void;
   broadcast(message: Message): void;
 }
 
@@ -50,14 +46,13 @@ export class SplitWatch {
   readonly #parts: SplitWatchParts;
   readonly #alarm: SplitAlarm;
   #ours: Summary | null = null;
-  /** Each member's last summary. Members of release 0.8.0 or earlier send none. */
+  /** Each member's last summary. */
   readonly #theirs = new Map<ReplicaId, Summary>();
   /** What the last check found, and since when. */
   #instance = { value: -1, sinceUs: 0 };
   #revision = { value: -1, sinceUs: 0 };
   #hasReasonForRoot = false;
   #restRootUs = Number.NEGATIVE_INFINITY;
-  #askedUs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: SplitWatchParts) {
     this.#parts = parts;
@@ -128,24 +123,9 @@ export class SplitWatch {
 
   #compareAtRest(instance: number, nowUs: number): void {
     const { port } = this.#parts;
-    if (port.hasRoot(instance)) {
-      if (nowUs >= this.#askedUs + ASK_US) this.#askOlderMembers(instance, nowUs);
-    } else if (instance > 0 && nowUs >= this.#restRootUs + 1_000 * rootSpacingMs(port.measure())) {
-      this.#restRootUs = nowUs;
-      port.takeRoot();
-    }
-  }
-
-  /** An older release takes no root at rest, but announces that of a checkpoint that it is asked for. */
-  #askOlderMembers(instance: number, nowUs: number): void {
-    const { view, self, port } = this.#parts;
-    const isHere = (id: ReplicaId): boolean => id === self || port.decidedBy(id) === instance;
-    // Survivors at different instances would replace their provable checkpoints with ones that nobody can confirm.
-    if (view.members.filter(({ id }) => isHere(id)).length < view.quorum) return;
-    this.#askedUs = nowUs;
-    for (const id of this.#alarm.awaitedRoots(instance)) {
-      if (isHere(id) && !this.#theirs.has(id))
-        port.send(id, { type: "FETCH_OFFER", ...port.place(), rootsFrom: instance });
-    }
+    if (port.hasRoot(instance) || instance === 0) return;
+    if (nowUs < this.#restRootUs + 1_000 * rootSpacingMs(port.measure())) return;
+    this.#restRootUs = nowUs;
+    port.takeRoot();
   }
 }

@@ -11,13 +11,12 @@ import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { type Naming, partyOf } from "../../protocol/governance/names.ts";
 import {
-  CLIENTS_READ,
   DATED,
+  EARLY_RECORD_READ,
   encoded,
   MANAGED_CLIENTS_READ,
   MANAGED_NAMES_READ,
   NAMES_PAGE_MAX,
-  NAMES_READ,
   POLICY_READ,
   PRESENT_READ,
   RECORD_PAGE_BYTES,
@@ -28,13 +27,9 @@ import {
   SETTLED_NAMES_READ,
   STANDING_READ,
   VIEW_NAMES_READ,
-  WHOLE_RECORD_READ,
   withInstance,
 } from "../../protocol/governance/reads.ts";
-import { decodeRecordEntry, encodeRecordEntry } from "../../protocol/governance/record.ts";
-import { encodeStep } from "../../protocol/governance/statements.ts";
 import { USAGE_READ } from "../../protocol/governance/usage-read.ts";
-import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import type { Executor } from "../service/executor.ts";
 import { presentPage } from "./present.ts";
 import { usagePage } from "./usage.ts";
@@ -60,28 +55,19 @@ export const FORBIDDEN: SealedAnswer = {
 };
 const MALFORMED: SealedAnswer = { status: 400, body: utf8("the body is not a valid request for this path\n") };
 
-const STAND_IN = encodeStep("name", { key: bytesOf(JOINT_WRITER), name: "joint-write/update-kv-to-see-it" });
-
-function withoutApply(bytes: Uint8Array): Uint8Array {
-  const entry = decodeRecordEntry(bytes);
-  return entry.statement.type === "apply"
-    ? encodeRecordEntry({ ...entry, statement: { ...entry.statement, ...STAND_IN } })
-    : bytes;
-}
-
 type Wanted = (key: string) => boolean;
 
 function namesPage(
   { governed: { names } }: Executor,
   after: Uint8Array | null,
-  wanted?: Wanted,
+  wanted: Wanted,
 ): { names: Naming[]; more: boolean } {
   const found = names.after(latin1(after ?? EMPTY), NAMES_PAGE_MAX + 1, wanted);
   const page = found.slice(0, NAMES_PAGE_MAX).map(([key, name]) => ({ key: bytesOf(key), name }));
   return { names: page, more: found.length > page.length };
 }
 
-function clientsPage({ governed: { grants } }: Executor, after: Uint8Array | null, wanted?: Wanted): Uint8Array {
+function clientsPage({ governed: { grants } }: Executor, after: Uint8Array | null, wanted: Wanted): Uint8Array {
   const result = grants.list(after ?? EMPTY, { nowMs: 0, number: 0 }, wanted);
   assert(result.type === "listed", "the question has a client id or none");
   return result.page;
@@ -132,7 +118,6 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
   }
 
   return [
-    row(NAMES_READ, anybody, (executor, { after }) => namesPage(executor, after)),
     row(SETTLED_NAMES_READ, anybody, (executor, { after }) => ({
       ...namesPage(executor, after, (key) => !executor.governed.parties.isManaged(key)),
       managing: managingIn(executor),
@@ -146,7 +131,6 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
         return name === null ? [] : [{ key, name }];
       }),
     ),
-    row(CLIENTS_READ, overseer, (executor, { after }) => clientsPage(executor, after)),
     row(SETTLED_CLIENTS_READ, overseer, (executor, { after }) => ({
       listing: clientsPage(executor, after, (client) => !executor.governed.parties.isManaged(client)),
       managing: managingIn(executor),
@@ -162,14 +146,14 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       rules: rules?.rules ?? [],
       successors,
     })),
-    ...[RECORD_READ, WHOLE_RECORD_READ].map((read) =>
+    ...[RECORD_READ, EARLY_RECORD_READ].map((read) =>
       row(read, overseer, ({ governed: { record, statements }, level }, below) => {
         const count = Math.min(below.count, RECORD_PAGE_MAX);
         const entries: Uint8Array[] = [];
         let position = Math.min(below.position, record.positionOf(below.instance));
         for (let bytes = 0; position > record.first && entries.length < count && bytes < RECORD_PAGE_BYTES; ) {
           const entry = record.read(--position);
-          entries.push(read === RECORD_READ ? withoutApply(entry) : entry);
+          entries.push(entry);
           bytes += entry.length;
         }
         const late = level < SINCE.statementRecord || statements.floor !== null;

@@ -75,7 +75,7 @@ export class RoundTrips {
     if (milliseconds <= LOST_MS) peer.samplesMs = [...peer.samplesMs, milliseconds].slice(-SAMPLES_MAX);
   }
 
-  /** The median of the recent samples. Null without one, as with a replica of an earlier release. */
+  /** The median of the recent samples. Null without one. */
   milliseconds(replica: ReplicaId): number | null {
     return lowerMedian(this.#peers.get(replica)?.samplesMs.slice(-RECENT_SAMPLES) ?? []);
   }

@@ -42,7 +42,6 @@ import type { HostView, Stage } from "./host-view.ts";
 import type { LogNames } from "./log-names.ts";
 import type { Monitor } from "./monitor.ts";
 import type { Observations } from "./observations.ts";
-import type { PlainClients } from "./plain-clients.ts";
 import type { PortAlarm } from "./port-alarm.ts";
 import { stateOf } from "./replica-state.ts";
 import type { Settings } from "./settings.ts";
@@ -67,7 +66,6 @@ export interface HealthParts {
   /** Other parts of the process that may raise an alarm. */
   readonly alarming: readonly { readonly alarm: Alarm | null }[];
   readonly portAlarm: PortAlarm;
-  readonly plainClients: PlainClients;
   readonly logNames: LogNames;
 }
 
@@ -186,7 +184,6 @@ export class Health implements AdminRoutes {
     const { metrics, host } = this.#parts;
     const running = this.#running;
     metrics.transfer = host.recovery;
-    metrics.plainClients = this.#parts.plainClients.status.count;
     const alarms = this.#alarms;
     // A low level lasts through every rolling upgrade. An alert on this count would fire for it, and hide real alarms.
     metrics.alarms = alarms.filter(({ code }) => code !== LEVEL_ALARM).length;
@@ -338,7 +335,6 @@ export class Health implements AdminRoutes {
       peers: this.#peers(),
       faults: this.#parts.metrics.faultsOfReplicas(FAULT_KINDS_MAX),
       observations: this.#parts.observations.list(this.#view),
-      plainClients: this.#parts.plainClients.status,
       recovery: host.recovery,
       alarms: this.#alarms,
       memory: running ? heap.measure(running.replica.heldBytes, running.replica.lentBytes) : null,
@@ -360,7 +356,6 @@ const IDLE = {
   executed: 0,
   revision: "0",
   clients: null,
-  clientsMustEncrypt: false,
   service: null,
   history: null,
   usage: null,
@@ -395,7 +390,6 @@ function runningStatus({ replica, executor, gateway }: Running) {
     executed: replica.executedInstance,
     revision: String(executor.revision),
     clients: { known: executor.governed.clients, most: executor.governed.maxClients },
-    clientsMustEncrypt: executor.governed.clientsMustEncrypt,
     service: executor.runsStore ? "store" : "other",
     history: historyOf(executor),
     usage: usageOf(executor),

@@ -73,15 +73,14 @@ export class Voters {
 
   #onTiming(from: ReplicaId, timing: MessageOf<"TIMING">): void {
     if (timing.echo) this.roundTrips.echoed(from, timing.nonce);
-    else if (this.#links?.knows(from, "TIMING") && this.roundTrips.mayEcho(from)) {
+    else if (this.#links && this.roundTrips.mayEcho(from)) {
       this.#links.send(from, encodeMessage({ ...timing, echo: true }));
       this.#links.flush();
     }
   }
 
-  /** A member of an earlier release sends no HEALTH, and counts as voting while it is connected. */
   votes(peer: ReplicaId, links: Links): boolean {
-    if (!links.knows(peer, "HEALTH")) return links.connected().includes(peer);
+    if (!links.connected().includes(peer)) return false;
     const said = this.#said.get(peer);
     return said?.votes === true && this.#ticks - said.tick <= SILENT_TICKS;
   }
@@ -113,8 +112,7 @@ export class Voters {
     // a wakeup.
     let isUrgent = !voted || !this.#told;
     for (const peer of links.connected()) {
-      if (links.knows(peer, "HEALTH")) links.send(peer, payload);
-      if (!links.knows(peer, "TIMING")) continue;
+      links.send(peer, payload);
       const nonce = this.roundTrips.probe(peer);
       if (nonce === null) continue;
       links.send(peer, encodeMessage({ type: "TIMING", ...place, nonce, echo: false }));

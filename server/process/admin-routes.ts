@@ -63,7 +63,6 @@ export function createAdminRoutes(
       keys: () => keys.current,
       access: config.admin?.access ?? "local",
       token: config.admin?.token ?? null,
-      mustEncrypt: () => host.clientsMustEncrypt,
       hostNames: () => hostNamesOf(config, chain().newest),
       knows: (caller) => host.knows(caller),
     }),

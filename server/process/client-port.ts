@@ -5,7 +5,6 @@ import { CONNECTION_QUEUE_BYTES_MAX, CONNECTIONS_QUEUE_BYTES_MAX } from "../../p
 import { encodeAddressList } from "../../protocol/membership/address-list.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ServerConfig } from "../config.ts";
-import type { PlainClients } from "../health/plain-clients.ts";
 import type { FaultLog } from "../network/base/fault-log.ts";
 import type { Certificate } from "../network/gateway/certificate.ts";
 import type { GatewayOptions } from "../network/gateway/gateway.ts";
@@ -26,14 +25,13 @@ export function gatewayOptions(
   at: AtView & {
     readonly faults: FaultLog;
     readonly connections: ConnectionAlarm;
-    readonly plainClients: PlainClients;
     readonly certificate: Certificate | null;
     readonly executor: () => Executor | null;
     readonly peers: () => readonly ReplicaId[];
     readonly sealed: (message: Uint8Array) => Promise<Uint8Array | null>;
   },
 ): GatewayOptions {
-  const { faults, view, views, listen, keys, connections, plainClients, certificate } = at;
+  const { faults, view, views, listen, keys, connections, certificate } = at;
   const { cluster, replica: self } = config;
   const list = config.addresses?.list;
   const addresses = list ? encodeAddressList(list) : null;
@@ -53,14 +51,7 @@ export function gatewayOptions(
       // Members are allowed too, because `kv recover` uses a replica's key.
       administers: (signKey) => views.administers(signKey) || views.isMember(signKey),
       timeMs: () => replica.core.time.nowMs,
-      admitPlain: (client) => {
-        plainClients.tried(client);
-        return !replica.readiness.clientsMustEncrypt;
-      },
-      onAuthenticated: (connection, keys) => {
-        if (!connection.encrypted) plainClients.connected(connection.client);
-        replica.authenticity.keyring.connected(connection, keys);
-      },
+      onAuthenticated: (connection, keys) => replica.authenticity.keyring.connected(connection, keys),
       onRepeat: (connection, repeat) => replica.guard(() => replica.intake.repeat(connection, repeat)),
       onUpload: (connection, upload) => replica.guard(() => replica.intake.grants.ask(connection, upload)),
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
@@ -73,10 +64,7 @@ export function gatewayOptions(
       },
       sealed: at.sealed,
       collector: () => replica.leaderHint.current,
-      onClosed: (connection) => {
-        if (!connection.encrypted) plainClients.disconnected(connection.client);
-        replica.onClosed(connection);
-      },
+      onClosed: (connection) => replica.onClosed(connection),
       onFault: (fault) => faults.report({ source: "gateway", from: null, ...fault }),
       connectionsInHeap: () =>
         (replica.heapRoom?.freeBytes ?? 0) < 0 ? CONNECTIONS_IN_FULL_HEAP : Number.POSITIVE_INFINITY,

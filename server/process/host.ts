@@ -158,10 +158,6 @@ export class Host implements HostView {
     return stage.type === "replica" && stage.executor.screening.permitsAll(client, this.#parts.clock.wallMs());
   }
 
-  get clientsMustEncrypt(): boolean {
-    return this.#stage.type === "replica" && this.#stage.executor.governed.clientsMustEncrypt;
-  }
-
   /**
    * Whether the keys are those of an administrator, a replica or a client. Without a state, the cluster file decides.
    */

@@ -9,7 +9,6 @@ import { EvidenceFiles } from "../health/evidence-files.ts";
 import { FoundingWatch } from "../health/founding-watch.ts";
 import { LogNames } from "../health/log-names.ts";
 import { Observations } from "../health/observations.ts";
-import { PlainClients } from "../health/plain-clients.ts";
 import { PortAlarm } from "../health/port-alarm.ts";
 import { Reachability } from "../health/reachability.ts";
 import { Settings, surroundingsOf } from "../health/settings.ts";
@@ -61,7 +60,6 @@ export async function openProcessParts(config: ServerConfig, output: DriverLogge
     founding: new FoundingWatch(self, fail),
     voters: new Voters(config, contact),
     connections: new ConnectionAlarm(logger, socketBudget(), () => Date.now()),
-    plainClients: new PlainClients(() => Date.now()),
     observations: new Observations(logger, () => Date.now()),
     evidence: new EvidenceFiles({ dataDir, logger, wallMs: () => Date.now() }),
     certificate: config.tls && new Certificate(config.tls, { logger, nowMs: () => Date.now() }),

@@ -3,7 +3,7 @@
  * Meanwhile it serves only what peers need to start: view links and its records of their votes.
  */
 import { isRejection, type Rejection } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
@@ -13,7 +13,6 @@ import type { Views } from "../membership/views.ts";
 import type { Links } from "../network/base/contract.ts";
 import { say } from "../network/links/say.ts";
 import type { Patience } from "../recovery/patience.ts";
-import { storedLevel } from "../service/administration/level.ts";
 import { memoryOf } from "../transfer/memory.ts";
 import { Transfer } from "../transfer/transfer.ts";
 import type { HostParts, Peers, StageEnding } from "./host-contract.ts";
@@ -121,8 +120,6 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     if (message.type === "FETCH_OFFER" && memory && !removals.has(from)) send(from, memory(from));
     transfer.onMessage(from, message);
   };
-  // This read can find damage in the store, so it comes before the links are open.
-  const mustEncrypt = storedLevel(storage.state) >= SINCE.encryption;
   links = await openLinks(
     {
       onMessage,
@@ -132,8 +129,6 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     },
     peers,
   );
-  // From this level on, every member can encrypt, so refusing plain links loses no source.
-  if (mustEncrypt) links.requireEncryption();
   options.running(transfer, links);
   let installed = false;
   try {

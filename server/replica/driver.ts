@@ -11,7 +11,6 @@
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import { isFor } from "../../protocol/ordering/message-routes.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
@@ -95,8 +94,6 @@ export class Driver {
   #timeKnown = false;
   /** The number of steps whose effects are being performed. */
   #performing = 0;
-  /** The encryption requirements last applied to the links and the gateway. */
-  #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
   readonly #lieDetector: LieDetector;
 
@@ -187,7 +184,6 @@ export class Driver {
       broadcast,
       queuedBytes,
       hasRequests,
-      decidedBy: (member) => core.statusOf(member)?.decided,
       leave,
       failed,
     });
@@ -230,7 +226,6 @@ export class Driver {
     if (this.halted) return;
     this.#links = links;
     this.#gateway = gateway;
-    this.#requireEncryption();
     for (const peer of links.connected()) this.onConnected(peer);
     this.archive.start();
     this.#viewTransition.follow();
@@ -275,16 +270,6 @@ export class Driver {
 
   place(): { readonly view: number; readonly regency: number } {
     return { view: this.#parts.cluster.view.id, regency: this.core.regency };
-  }
-
-  /** Closes unencrypted connections as soon as the executed state forbids them (section 2, "Encryption"). */
-  #requireEncryption(): void {
-    if (this.#links === null) return;
-    const links = this.#parts.executor.level >= SINCE.encryption;
-    const clients = this.readiness.clientsMustEncrypt;
-    if (links && !this.#encrypts.links) this.#links.requireEncryption();
-    if (clients && !this.#encrypts.clients) this.#gateway?.requireEncryption();
-    this.#encrypts = { links, clients };
   }
 
   // ---- inputs
@@ -459,7 +444,6 @@ export class Driver {
     this.steps.executed(instance);
     this.#replies.note(replies, this.#gateway);
     this.#reply(executed);
-    this.#requireEncryption();
     // A checkpoint writes the state. That needs disk space, and must not happen before the state's view link is stored.
     if (!this.#execution.aheadOfLinks && !this.space.diskFull) this.archive.executed(instance, { replies, raised });
     this.reads.executed(requests, this.core.queue.accounts.of);

@@ -78,10 +78,6 @@ export class Readiness {
     return this.#parts.executor.screening.permits(client, this.#core.time.nowMs);
   }
 
-  get clientsMustEncrypt(): boolean {
-    return this.#parts.executor.governed.clientsMustEncrypt;
-  }
-
   get draining(): boolean {
     return this.#shutdown.draining;
   }

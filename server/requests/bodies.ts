@@ -10,9 +10,6 @@ import { decodeRequest, encodeRequest, type Request, requestKey } from "../../pr
 import type { ClientConnection } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 
-/** Covers the gap between two pieces of a proposal, and the votes after the last one. */
-const EXPECTED_US = 500_000;
-
 export class Bodies {
   readonly #clock: Pick<Clock, "nowUs">;
   /** The keys of the large requests being authenticated. */
@@ -22,10 +19,6 @@ export class Bodies {
 
   constructor(clock: Pick<Clock, "nowUs">) {
     this.#clock = clock;
-  }
-
-  get expected(): boolean {
-    return this.#clock.nowUs() < this.#arrivedUs + EXPECTED_US;
   }
 
   get ages(): Pick<RequestProgress, "movedMsAgo" | "decidedMsAgo"> {

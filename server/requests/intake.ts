@@ -226,11 +226,7 @@ export class Intake {
     // The queued copy lacks the signature that this client must now give. Only a full, signed copy can replace it.
     if (pending && authenticity.mustSign(request.client) && !isSigned(pending.envelope)) return "missing";
     // The client only asks where its request is, which must not count as a resend.
-    if (purpose !== "repeat") {
-      if (pending) return "unwanted";
-      // A large proposal is arriving, and may contain the request.
-      return this.bodies.expected ? "expected" : "missing";
-    }
+    if (purpose !== "repeat") return pending ? "unwanted" : "missing";
     // An upload would be wasted: the request is already here, or `receive` would drop it while catching up.
     if (core.queue.askedAgain(request) || core.behind) return "unwanted";
     const seen = glance(request.bytes);

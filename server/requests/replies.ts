@@ -15,13 +15,11 @@ import {
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { asksCollector, COLLECTOR, EVERYBODY, type Request } from "../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import { isLarge } from "../../protocol/store/large-values.ts";
 import type { RequestQueue } from "../consensus/queue/request-queue.ts";
 import type { ClientConnection, Gateway } from "../network/base/contract.ts";
 import type { Executor } from "../service/executor.ts";
 import type { OrderedReply } from "../service/screening.ts";
 import type { Authenticity } from "./authenticity.ts";
-import { readableResults } from "./readable-results.ts";
 import { type CollectedMac, macsByPlace, ReplyCollector } from "./reply-collector.ts";
 import type { RequestHooks } from "./request-hooks.ts";
 
@@ -220,16 +218,8 @@ export class Replies {
     const keys = this.#replica.authenticity.keysOf(client, null);
     if (!keys) return false;
     const { crypto, cluster } = this.#parts;
-    const given = isLarge(answer.result) && !connection.readsLargeValues ? this.#readable(answer) : answer;
-    const reply = this.#sent(request, given, this.#bodyOf(given.result, answer.replier));
+    const reply = this.#sent(request, answer, this.#bodyOf(answer.result, answer.replier));
     return connection.send(encodeReply(crypto, keys.outgoing, { cluster: cluster.id, client }, reply));
-  }
-
-  /** Replaces results that old clients cannot decode. Applies only to the key-value store. */
-  #readable(answer: Answer): Answer {
-    const { crypto, executor } = this.#parts;
-    const result = executor.history && answer.result && readableResults(answer.result);
-    return result ? { ...answer, result, resultDigest: crypto.sha256(result) } : answer;
   }
 
   /** Only one replica sends a large result in full; the others send its digest. */

@@ -2,7 +2,7 @@
  * The records of the state store and the staged state (docs/internals/formats.md, "State store"). Every value is stored
  * with a digest or a CRC-32 of key and value.
  */
-import { computeCrc32, crc32 } from "../../platform/crc32.ts";
+import { crc32 } from "node:zlib";
 import { latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader, readU32, Writer, writeU32 } from "../../protocol/base/layout.ts";
@@ -142,11 +142,8 @@ export function sealed(crypto: Crypto, key: Uint8Array, value: Uint8Array): Uint
   return bytes.subarray(from, from + DIGEST_BYTES + value.length);
 }
 
-/** Up to this length, a loop is faster than a call of zlib. */
-const LOOPED_KEY_BYTES_MAX = 32;
-
 function crcOf(key: Uint8Array, value: Uint8Array): number {
-  const ofKey = key.length <= LOOPED_KEY_BYTES_MAX ? computeCrc32(key) : crc32(key);
+  const ofKey = crc32(key);
   // For some empty buffers, zlib returns 0 instead of the CRC so far.
   return value.length === 0 ? ofKey : crc32(value, ofKey);
 }

@@ -59,7 +59,7 @@ function unsolicited(random: Random, bytes: Uint8Array): Uint8Array {
     () => encodeAddresses(odd(bytes)),
     () => encodeNotice(odd(0)),
     encodePartAck,
-    () => encodeRequestState(odd(1), random.pick(["missing", "unwanted", "expected"] as const)),
+    () => encodeRequestState(odd(1), random.pick(["missing", "unwanted"] as const)),
     () => encodeSealedAnswer({ outcome: "answered", ...odd({ id: 1, message: bytes }) }),
   ])();
 }

@@ -91,7 +91,7 @@ export class RawClients {
           if (machines[member.id]?.trusted)
             scheduler.fail(new Error(`replica ${member.id} sent a malformed frame: ${frame.code}`));
         } else if (frame.type === "HELLO") {
-          const auth = { replica: member.id, nonce: frame.nonce, session, encrypted: channel.encrypts === true };
+          const auth = { replica: member.id, nonce: frame.nonce, session };
           channel.send(this.#credentialsOf(client).auth(member.id, auth));
         } else if (frame.type === "WELCOME") {
           for (const each of connection.waiting ?? []) channel.send(each);

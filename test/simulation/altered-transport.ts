@@ -39,12 +39,6 @@ function intercepted(
           const frame = bytes[0] === PART ? joiner.add({ type: "PART", bytes: bytes.subarray(1) }) : bytes;
           for (const sent of replace(bytes, typeof frame === "string" ? null : frame, member)) channel.send(sent);
         },
-        get encrypted() {
-          return channel.encrypted === true;
-        },
-        get encrypts() {
-          return channel.encrypts === true;
-        },
         get queuedBytes() {
           return channel.queuedBytes;
         },

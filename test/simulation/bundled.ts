@@ -37,6 +37,7 @@ export async function bundled(script: URL): Promise<{ readonly script: URL; remo
     bundle: true,
     write: false,
     platform: "node",
+    alias: { "jsonc-parser": "jsonc-parser/lib/esm/main.js" },
     format: "cjs",
     banner: { js: '"use strict";' },
     tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } },

@@ -71,20 +71,14 @@ export class GatewayHub {
   readonly #crypto: Crypto;
   readonly #listening = new Map<number, SimulatedGateway>();
   readonly #identities: readonly ReplicaId[];
-  readonly #encrypts: boolean;
 
-  /**
-   * `identities`: the member that each machine plays. Unless it `encrypts`, the wires count as encrypted, and nothing
-   * is.
-   */
+  /** `identities`: the member that each machine plays. */
   constructor(options: {
     network: Network;
     cluster: Cluster;
     crypto: Crypto;
     identities: readonly ReplicaId[];
-    encrypts: boolean;
   }) {
-    this.#encrypts = options.encrypts;
     this.#network = options.network;
     this.#cluster = options.cluster;
     this.#crypto = options.crypto;
@@ -96,7 +90,6 @@ export class GatewayHub {
       port,
       cluster: this.#cluster,
       crypto: this.#crypto,
-      encrypts: this.#encrypts,
     });
     this.#listening.set(port.machine, gateway);
     return gateway;
@@ -115,7 +108,7 @@ export class GatewayHub {
   /** The SDK's way to the replicas from this endpoint. */
   transport(client: Endpoint, onFrame: (frame: Uint8Array) => void = () => undefined): Transport {
     const wire = this.wire(client);
-    return observed(this.#encrypts ? encrypting(wire, this.#crypto) : wire, onFrame);
+    return observed(encrypting(wire, this.#crypto), onFrame);
   }
 
   /** Without encryption. */
@@ -164,7 +157,6 @@ export class GatewayHub {
       get queuedBytes() {
         return stream?.queuedBytes(CLIENT) ?? 0;
       },
-      encrypted: true,
       close() {
         if (closed) return;
         stream?.end(CLIENT, { linger: true });
@@ -182,7 +174,7 @@ export class SimulatedGateway implements Gateway {
   readonly #streams = new Set<Stream<Packet>>();
   #gone = false;
 
-  constructor(options: { port: GatewayPort; cluster: Cluster; crypto: Crypto; encrypts: boolean }) {
+  constructor(options: { port: GatewayPort; cluster: Cluster; crypto: Crypto }) {
     const { port, cluster, crypto } = options;
     const { replica, identity, time } = port;
     this.#port = port;
@@ -214,7 +206,7 @@ export class SimulatedGateway implements Gateway {
         onClosed: (connection) => port.onClosed(connection),
       },
       limits: GATEWAY_LIMITS,
-      ...(options.encrypts ? { identity } : {}),
+      identity,
       time,
     });
   }
@@ -225,10 +217,6 @@ export class SimulatedGateway implements Gateway {
 
   get queuedBytes(): number {
     return this.#sessions.queuedBytes;
-  }
-
-  requireEncryption(): void {
-    this.#sessions.requireEncryption();
   }
 
   collectorChanged(): void {

@@ -4,9 +4,10 @@
  * to each, and blocked paths decide whom it reaches.
  */
 
+import type { MessageType } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import type { LinkFeature, ProbeResult, Traffic } from "../../server/network/base/contract.ts";
+import type { ProbeResult, Traffic } from "../../server/network/base/contract.ts";
 import type { PacedLinks } from "../../server/network/links/paced-links.ts";
 import { bulkTypeOf } from "../../server/network/links/pieces.ts";
 import type { Vocabulary } from "../../server/network/links/vocabulary.ts";
@@ -19,10 +20,6 @@ export interface LinkPort {
   readonly machine: number;
   /** The messages that the release on this machine knows. */
   readonly vocabulary: Vocabulary;
-  /** Can the release on this machine encrypt? */
-  readonly encrypts: boolean;
-  /** It takes only encrypted links (`Links.requireEncryption`). */
-  mustEncrypt: boolean;
   /** The replicas that it links to; by default all. */
   readonly peers?: ReadonlySet<ReplicaId> | undefined;
   /** The view links that it presents to a peer which refuses the link, and what takes those of another. */
@@ -41,7 +38,7 @@ interface Pair {
   /** Whom each side plays. */
   readonly identities: readonly [ReplicaId, ReplicaId];
   stream: Stream<Payloads> | null;
-  /** By side. Empty if one of them runs an earlier release. */
+  /** By side. */
   paced: readonly PacedLinks[];
   watchers: readonly ((sent: Sent) => void)[];
   /** Who on each side was told that the link stands. */
@@ -135,7 +132,7 @@ export class LinkHub {
   }
 
   /** Do both ends of a standing link to this peer know this message? Where two machines play it, both of them must. */
-  knows(machine: number, peer: ReplicaId, type: LinkFeature): boolean {
+  knows(machine: number, peer: ReplicaId, type: MessageType): boolean {
     const standing = this.#pairsOf(machine).filter((pair) => {
       const side = sideOf(pair, machine);
       return pair.told[side] && pair.identities[1 - side] === peer;
@@ -246,15 +243,6 @@ export class LinkHub {
     return dying || this.listens(to) ? { type: "accepted", address: String(to) } : { type: "refused" };
   }
 
-  /** Ends the links of this machine that are not encrypted; `#dial` makes no new ones. */
-  requireEncryption(machine: number): void {
-    const port = this.#ports.get(machine);
-    if (port) port.mustEncrypt = true;
-    for (const pair of this.#pairsOf(machine)) {
-      if (pair.machines.some((end) => this.#ports.get(end)?.encrypts === false)) pair.stream?.break();
-    }
-  }
-
   /** Drops the links of this machine to a peer. */
   punish(machine: number, peer: ReplicaId): void {
     for (const pair of this.#pairsOf(machine)) {
@@ -281,11 +269,6 @@ export class LinkHub {
     const low = this.#ports.get(a);
     const high = this.#ports.get(b);
     if (pair.stream?.whole || !low || !high || !this.#network.open(a, b)) return;
-    if ((low.mustEncrypt || high.mustEncrypt) && !(low.encrypts && high.encrypts)) {
-      this.#network.trace.count("links refused, not encrypted");
-      this.#dialSoon(pair);
-      return;
-    }
     const ports = [low, high] as const;
     const willing = SIDES.filter((side) => ports[side].peers?.has(pair.identities[1 - side] as ReplicaId) ?? true);
     if (willing.length < SIDES.length) {
@@ -300,7 +283,7 @@ export class LinkHub {
       ports[side].onConnected(pair.identities[1 - side] as ReplicaId);
     };
     const pacedFrames = new WeakSet<Payloads>();
-    const paced = (ports.every(({ vocabulary }) => vocabulary.has("PIECES")) ? SIDES : []).map((side) => {
+    const paced = SIDES.map((side) => {
       const peer = pair.identities[1 - side] as ReplicaId;
       return pacedEnd(this.#network.scheduler, {
         onMessage: (_, payload) => ports[side].onMessages(peer, [payload]),

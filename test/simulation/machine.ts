@@ -21,7 +21,7 @@ import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/cons
 import { Observations } from "../../server/health/observations.ts";
 import { RoundTrips } from "../../server/health/round-trips.ts";
 import type { Gateway, TimedLinks } from "../../server/network/base/contract.ts";
-import { VOCABULARY } from "../../server/network/links/vocabulary.ts";
+import { REQUIRED_VOCABULARY, VOCABULARY } from "../../server/network/links/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
 import { Host } from "../../server/process/host.ts";
 import type { HostParts, LinkListener, Peers } from "../../server/process/host-contract.ts";
@@ -32,7 +32,6 @@ import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
 import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { Founding, Storage } from "../../storage/base/contract.ts";
-import { LEVEL_3 } from "../support/levels.ts";
 import { NO_LINKS } from "../support/network-stubs.ts";
 import { type Booted, bootedOf, type Stepped } from "./checkers/events.ts";
 import type { Answer, Attacker, Outgoing } from "./contract.ts";
@@ -40,7 +39,6 @@ import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";
 import type { GatewayHub, SimulatedGateway } from "./gateway.ts";
 import type { LinkHub, LinkPort } from "./links.ts";
-import { RELEASED_VOCABULARY } from "./release.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { stallingHeap } from "./stalling-heap.ts";
 import { RootedService, rootOf } from "./state-root.ts";
@@ -573,9 +571,7 @@ export class Machine {
       machine: this.number,
       peers,
       chain: { present: () => this.host?.views.encodedFrom(0) ?? [], take: (all) => enter(() => take(all)) },
-      vocabulary: this.levelNewest < LEVEL_NEWEST ? RELEASED_VOCABULARY : VOCABULARY,
-      encrypts: this.levelNewest >= LEVEL_3,
-      mustEncrypt: false,
+      vocabulary: this.levelNewest < LEVEL_NEWEST ? REQUIRED_VOCABULARY : VOCABULARY,
       onMessages: (from, payloads) => enter(() => this.#deliver(listener, from, payloads)),
       onProgress: (from, progress) => enter(() => listener.onProgress(from, progress)),
       onTiming: enter,
@@ -595,7 +591,6 @@ export class Machine {
       punish: (peer) => links.punish(this.number, peer),
       connected: () => links.connected(this.number),
       knows: (peer, type) => links.knows(this.number, peer, type),
-      requireEncryption: () => links.requireEncryption(this.number),
       traffic: (peer) => links.traffic(this.number, peer),
       throttle: (peer, bytes) => alive() && links.throttle(this.number, peer, bytes),
       queuedBytes: (peer) => links.queuedBytes(this.number, peer),

@@ -6,7 +6,6 @@ import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { decodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import { nodeFileSchema } from "../../server/config.ts";
 import type { ConsensusOptions } from "../../server/consensus/state/contract.ts";
-import { VOCABULARY, type Vocabulary } from "../../server/network/links/vocabulary.ts";
 import { consensusOptions } from "../../server/process/consensus-options.ts";
 import { foundingUpgradesText } from "../../server/process/founding-upgrades.ts";
 import { identityOf } from "./crypto.ts";
@@ -27,10 +26,3 @@ export function foundingUpgradesOf(crypto: Crypto, cluster: Cluster, to: number 
   const text = foundingUpgradesText(crypto, { cluster, administrator, from: FOUNDING_LEVEL, to });
   return (JSON.parse(text) as { upgrades: string[] }).upgrades.map((each) => decodeRequest(crypto, fromHex(each)));
 }
-
-/** Of the releases up to level 6. */
-export const RELEASED_VOCABULARY: Vocabulary = new Set(
-  [...VOCABULARY].filter(
-    (feature) => !["PIECES", "ANNOUNCE", "FETCH_REQUESTS", "SUSPECT", "SUMMARY"].includes(feature),
-  ),
-);

@@ -29,10 +29,7 @@ type Invoke = (command: Uint8Array, options?: object) => Promise<Uint8Array>;
 
 export function reportedKv(kv: Kv<string>, reporting: Reporting): Kv<string> {
   const service = reported(kv.service, reporting);
-  const random = (length: number) => Uint8Array.from({ length }, () => 256 * reporting.clock.random());
-  return new Kv(
-    partsOf(service, text, { clock: reporting.clock, random, orderedReads: false, consistency: "linearizable" }),
-  );
+  return new Kv(partsOf(service, text, { clock: reporting.clock, orderedReads: false, consistency: "linearizable" }));
 }
 
 function reported(service: ServiceProxy, { client, nowUs, observer }: Reporting): ServiceProxy {

@@ -171,7 +171,6 @@ export class World {
       cluster,
       crypto,
       identities,
-      encrypts: options.released === true,
     });
     const watcher = this.#watcher();
     const { links, gateways } = this;

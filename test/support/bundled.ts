@@ -36,6 +36,7 @@ export async function bundled(program: URL): Promise<URL> {
     bundle: true,
     format: "esm",
     platform: "node",
+    alias: { "jsonc-parser": "jsonc-parser/lib/esm/main.js" },
     target: "node20",
     external: ["classic-level", "uWebSockets.js"],
     banner: { js: REQUIRE },

@@ -249,7 +249,6 @@ function lyingConnection(inner: ClientConnection): ClientConnection {
     client: inner.client,
     account: inner.account,
     session: inner.session,
-    encrypted: inner.encrypted,
     queuedBytes: inner.queuedBytes,
     send(frame) {
       if (chance(1)) inner.send(noise(500));
@@ -285,7 +284,6 @@ async function openLyingGateway(options: GatewayOptions): Promise<Gateway> {
       const connection = inner.connectionOf(client, session);
       return connection && lyingConnection(connection);
     },
-    requireEncryption: () => inner.requireEncryption(),
     close: () => inner.close(),
   };
 }

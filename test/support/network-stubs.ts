@@ -22,28 +22,26 @@ export const NO_LINKS: BareLinks = {
   admit: ignore,
   dismiss: ignore,
   probe: ignore,
-  requireEncryption: ignore,
   connected: () => [],
   knows: () => false,
   queuedBytes: () => 0,
   close: async () => undefined,
 };
 
-/** A gateway that admits everybody, and has no capabilities. */
+/** A gateway that admits everybody. */
 export const OPEN_GATEWAY_EVENTS: GatewayEvents = {
   admit: () => true,
-  admitPlain: () => true,
   hasExpired: () => false,
   accountOf: (client) => client,
   administers: () => false,
-  timeMs: () => null,
+  timeMs: () => Date.now(),
   links: () => [],
   addresses: () => null,
   collector: () => null,
   serves: () => true,
-  sealed: null,
-  onRepeat: null,
-  onUpload: null,
+  sealed: async () => null,
+  onRepeat: ignore,
+  onUpload: ignore,
   onAuthenticated: ignore,
   onRequest: ignore,
   onClosed: ignore,
@@ -55,8 +53,6 @@ export const OPEN_GATEWAY_EVENTS: GatewayEvents = {
 export class NewConnection {
   administers = false;
   ownsFrames = false;
-  acceptsLargeAnswers = false;
-  readsLargeValues = false;
   flooded = false;
   uploadedBytes = 0;
 }

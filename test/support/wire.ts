@@ -3,7 +3,9 @@
  * replica.
  */
 import { WebSocket } from "ws";
+import type { Channel, Transport } from "../../client/base/ports.ts";
 import { Credentials } from "../../client/connections/credentials.ts";
+import { encrypting } from "../../client/transports/encryption.ts";
 import { gatewayUrl } from "../../client/transports/gateway-url.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -36,6 +38,7 @@ export class Stranger {
   /** Resolves with the close code. */
   readonly closed: Promise<number>;
   readonly frames: Uint8Array[] = [];
+  readonly #channel: Channel;
   #wake: () => void = () => {};
 
   constructor(file: ClusterFile, replica: number) {
@@ -51,10 +54,17 @@ export class Stranger {
       });
     });
     this.socket.on("error", () => {});
-    this.socket.on("message", (data) => {
-      this.frames.push(data as Buffer);
+    const wire: Transport = {
+      open: (_, { onFrame }) => {
+        this.socket.on("message", (data) => onFrame(data as Buffer));
+        return { send: (bytes) => this.socket.send(bytes), queuedBytes: 0, close: () => this.socket.close() };
+      },
+    };
+    const onFrame = (frame: Uint8Array): void => {
+      this.frames.push(frame);
       this.#wake();
-    });
+    };
+    this.#channel = encrypting(wire, nodeCrypto).open(member, { onFrame, onClosed: () => {} });
   }
 
   async frame(): Promise<Uint8Array> {
@@ -82,7 +92,7 @@ export class Stranger {
   }
 
   send(frame: Uint8Array): void {
-    this.socket.send(frame);
+    this.#channel.send(frame);
   }
 }
 

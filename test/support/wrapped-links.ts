@@ -1,5 +1,6 @@
 /** Real links with somebody in between who decides what leaves; all else goes through. */
-import type { LinkFeature, Links } from "../../server/network/base/contract.ts";
+import type { MessageType } from "../../protocol/ordering/messages.ts";
+import type { Links } from "../../server/network/base/contract.ts";
 
 export abstract class WrappedLinks implements Links {
   readonly port: number;
@@ -24,12 +25,8 @@ export abstract class WrappedLinks implements Links {
     return this.inner.connected();
   }
 
-  knows(peer: number, type: LinkFeature): boolean {
+  knows(peer: number, type: MessageType): boolean {
     return this.inner.knows(peer, type);
-  }
-
-  requireEncryption(): void {
-    this.inner.requireEncryption();
   }
 
   queuedBytes(peer: number): number {

@@ -5,14 +5,7 @@
  * - Typed text disappears only when it is saved, or when the user discards it.
  */
 
-import {
-  ConflictError,
-  type Entry,
-  type Put,
-  QuorateError,
-  UnknownOutcomeError,
-  type Whoami,
-} from "../../../client/browser.ts";
+import { ConflictError, type Entry, type Put, UnknownOutcomeError, type Whoami } from "../../../client/browser.ts";
 import { bytesOf, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { OFFER_PREFIX } from "../../../protocol/governance/rules.ts";
 import { button, make, patch, set, time, write } from "./dom.ts";
@@ -94,7 +87,7 @@ export class EntryView {
   #read0 = "";
   #name0 = "";
   #deleting = false;
-  /** Null below level 7, where every edit is offered. */
+  /** Null if it cannot be read; every edit is then offered. */
   readonly #me: Promise<Whoami | null>;
   #allowed = { save: true, delete: true };
   #editsAsked = 0;
@@ -275,11 +268,7 @@ export class EntryView {
 
   /** The key's lease is available only from its version history. */
   async #readVersions(): Promise<void> {
-    const versions = await this.#versions?.read().catch((error: unknown) => {
-      // Below level 2 there is no history, and there are no leases.
-      if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return [];
-      throw error;
-    });
+    const versions = await this.#versions?.read();
     for (const version of versions ?? []) {
       if (version.type === "put" && version.revision === this.#base.revision) {
         this.#base = { revision: version.revision, lease: version.lease };
@@ -303,13 +292,8 @@ export class EntryView {
   async #follow(key: Uint8Array): Promise<void> {
     while (!this.#stop.signal.aborted) {
       await this.#readWithRetries();
-      try {
-        await this.#watch(key);
-      } catch (error) {
-        // Below level 2 there are no watches; other changes then show only as a conflict.
-        if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return;
-      }
       // A watch that starts during an outage times out.
+      await this.#watch(key).catch(() => undefined);
       await new Promise((resolve) => setTimeout(resolve, READ_AGAIN_MS));
     }
   }

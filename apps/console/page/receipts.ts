@@ -1,6 +1,5 @@
 /** Gets the receipt of one version of a key, or says why there is none. */
 import { type ClusterFile, type Kv, QuorateError, type Receipt, verifyReceipt } from "../../../client/browser.ts";
-import { SINCE } from "../../../protocol/base/levels.ts";
 
 const NAME_LENGTH_MAX = 80;
 
@@ -18,11 +17,9 @@ export interface WantedVersion {
 }
 
 /** Why the cluster gives no receipts at all, or null. */
-export async function whyNoReceipts({ kv, cluster }: Connection): Promise<string | null> {
-  if (cluster.mode === "cft")
-    return "A cluster in crash mode does not issue receipts, because one lying replica could forge them.";
-  if ((await kv.level()) >= SINCE.receipts) return null;
-  return "Writers, times and receipts need level 6. An administrator raises the level with kv view upgrade.";
+export function whyNoReceipts({ cluster }: Connection): string | null {
+  if (cluster.mode !== "cft") return null;
+  return "A cluster in crash mode does not issue receipts, because one lying replica could forge them.";
 }
 
 /** @throws Error with a message for the user */

@@ -28,7 +28,6 @@ export class VersionsView {
   /** The revisions in the list, the newest first. Values are read again for a comparison, because they may be large. */
   #listed: bigint[] = [];
   /** Why the cluster gives no receipts, or null if it does. Empty until that is known. */
-  #noReceipts: string | null = "";
   /** Set once the user interacts with the list; new versions then no longer shift it. */
   #isHeld = false;
   /** Numbers the comparisons, so that the results of older ones are ignored. */
@@ -57,7 +56,6 @@ export class VersionsView {
   async read(): Promise<readonly Version[]> {
     const versions = await this.#page({ limit: PAGE + 1 });
     // Once receipts are available they stay available, because the level never decreases.
-    if (this.#noReceipts !== null) this.#noReceipts = await whyNoReceipts(this.#store);
     this.#newest = versions;
     if (this.#isHeld) set(this.#newer, "hidden", versions[0]?.revision === this.#listed[0]);
     else this.#showNewest();
@@ -78,7 +76,7 @@ export class VersionsView {
     this.#append(this.#newest);
     set(this.#newer, "hidden", true);
     set(this.#said, "hidden", true);
-    write(this.#receipts, this.#noReceipts ?? "");
+    write(this.#receipts, whyNoReceipts(this.#store) ?? "");
     set(this.#compareButton, "hidden", this.#listed.length < 2);
     set(this.element, "class", this.#listed.length < 2 ? "versions single" : "versions");
     set(this.element, "hidden", this.#listed.length === 0);
@@ -108,7 +106,9 @@ export class VersionsView {
       const value = version.type === "put" ? lineOf(version.value, 60) || "(empty)" : "deleted";
       const cells = [make("span", { class: "revision" }, String(revision)), make("span", { class: "value" }, value)];
       const label = { "aria-label": `Download a receipt for revision ${revision}` };
-      const receipt = this.#noReceipts ? null : button("Receipt", () => void this.#do(() => this.#save(wanted)), label);
+      const receipt = whyNoReceipts(this.#store)
+        ? null
+        : button("Receipt", () => void this.#do(() => this.#save(wanted)), label);
       this.#list.append(make("li", {}, ...choices, ...cells, this.#store.stamps.line(version), receipt));
     }
     set(this.#older, "hidden", versions.length <= PAGE);

@@ -1,6 +1,6 @@
 /**
  * Sends forwarded requests (protocol section 5, "Forwarding by digest"). A large one is announced by its digest, and
- * its body goes only to members that ask for it. Members on earlier releases get the whole request.
+ * its body goes only to members that ask for it.
  *
  * Invariants
  * 1. An ANNOUNCE means the same as a FORWARD: the sender has the request, and it is overdue.
@@ -57,7 +57,7 @@ export class Announcer {
       // The leader's deadline allows no time for fetching a request of this size, so the leader gets the body at once.
       const pushes = leaderMayLack && request.bytes.length <= PUSHED_BYTES_MAX;
       if (!isAnnounced(request)) this.#context.send(member, this.#forward(entry));
-      else if (pushes || !this.takesDigests(member)) this.#sendBody(member, entry);
+      else if (pushes) this.#sendBody(member, entry);
       else digests.push(request.digest);
     }
     this.#announce(member, digests, { echo: false });
@@ -66,10 +66,6 @@ export class Announcer {
   hasRoom(member: ReplicaId, windows = 1): boolean {
     const links = this.#context.links();
     return !links || links.queuedBytes(member) < windows * (links.traffic(member).windowBytes ?? Infinity);
-  }
-
-  takesDigests(member: ReplicaId): boolean {
-    return this.#context.links()?.knows(member, "ANNOUNCE") === true;
   }
 
   /** Notifies a member that these requests, which it is still waiting for, are already decided or settled here. */

@@ -6,7 +6,7 @@
  * Invariants
  * 1. A correct cautious leader's requests are proven to W correct replicas. The others hold the proposal for one ASK
  *    and its answers (vouching.ts).
- * 2. A replica is cautious only while 2f other members answer its ASKs. The first release does not answer.
+ * 2. A replica is cautious only while 2f other members answer its ASKs.
  * 3. Each replica decides alone whether it is cautious. Agreement does not depend on it.
  */
 

@@ -41,8 +41,6 @@ import type { Vouching } from "./vouching.ts";
 const DIGESTS_KEPT_MAX = 4_096;
 /** Signature checks in flight for one member. Further FORWARDs are dropped. */
 const VERIFYING_MAX = 256;
-/** How many times a member is notified that a request it forwards has already been executed. */
-const ANSWERS_MAX = 3;
 const SETTLED_CHECKS_MAX = 256;
 
 /** Whether the request could be ordered again, because executing it may not consume a sequence number. */
@@ -52,7 +50,7 @@ function mayRepeat(request: Request, nowMs: number): boolean {
   return sequence - ackedBelow >= SESSION_WINDOW || session > (nowMs + SESSION_AHEAD_FULL_MS_MAX) * 1_000;
 }
 
-type Correspondent = { readonly answered: Map<Digest, number>; verifying: number };
+type Correspondent = { verifying: number };
 
 export class Forwarding implements Listener {
   readonly announcer: Announcer;
@@ -87,7 +85,7 @@ export class Forwarding implements Listener {
     this.#laterForwards = new ForwardScheduler(new LinkBudget(context, "forwardAgain"));
     this.announcer = new Announcer(context, queue, ordering);
     this.missing = new MissingRequests(context, ordering, vouching, catchUp);
-    this.#members = new Map(context.view.members.map(({ id }) => [id, { answered: new Map(), verifying: 0 }]));
+    this.#members = new Map(context.view.members.map(({ id }) => [id, { verifying: 0 }]));
   }
 
   /** Queues a request whose origin is proven. */
@@ -181,14 +179,9 @@ export class Forwarding implements Listener {
     }
     if (this.#isSettled(request)) {
       // The request is already executed. Confirm it anyway, so that members that missed the decision can collect enough
-      // confirmations to suspect the leader. A FORWARD would be answered with another, so those are limited.
+      // confirmations to suspect the leader.
       for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
-      if (this.announcer.takesDigests(from)) this.announcer.echo(from, [digest]);
-      else {
-        const answers = member.answered.get(digest) ?? 0;
-        keepNewest(member.answered.set(digest, answers + 1), DIGESTS_KEPT_MAX);
-        if (answers < ANSWERS_MAX) this.#context.send(from, message);
-      }
+      this.announcer.echo(from, [digest]);
       return null;
     }
     if (this.#ignoresRepeat(digest)) return null;

@@ -107,8 +107,7 @@ export class LeaderWatch implements Listener {
       behind: catchUp.behind,
       // The others have decided this instance, so the delay is this replica's own.
       proposedSinceUs: catchUp.lags ? null : ordering.proposedSinceUs,
-      // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never
-      // answers.
+      // Do not blame the leader for unauthenticated requests while too few members answer ASKs.
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,

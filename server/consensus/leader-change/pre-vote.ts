@@ -83,7 +83,7 @@ export class PreVote implements Listener {
       this.#sentUs = nowUs;
       this.#context.broadcast({ type: "SUSPECT", view: view.id, regency: regency.number });
     }
-    const agreeing = view.members.filter(({ id }) => id === self || this.#suspectedUs.has(id) || this.#cannotSay(id));
+    const agreeing = view.members.filter(({ id }) => id === self || this.#suspectedUs.has(id));
     if (agreeing.length >= view.blocking) this.#stop(reason);
   }
 
@@ -96,14 +96,6 @@ export class PreVote implements Listener {
     const { nowUs, requestTimeoutUs, allowance } = this.#context;
     const silenceUs = allowance.silenceUs(this.#parts.ordering.acting, nowUs);
     return silenceUs >= Math.max(TIMES_T.leaderSilent * requestTimeoutUs, this.#lifeUs);
-  }
-
-  /** A connected follower of an earlier release cannot send SUSPECT, so it counts as agreeing. */
-  #cannotSay(member: ReplicaId): boolean {
-    const links = this.#context.links();
-    // The suspected leader never counts as agreeing, whatever its release.
-    if (!links || member === this.#parts.ordering.acting) return false;
-    return links.knows(member, "STATUS") && !links.knows(member, "SUSPECT");
   }
 
   #stop(reason: Reason): void {

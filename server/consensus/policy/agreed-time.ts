@@ -97,8 +97,7 @@ export class AgreedTime {
     return timestampMs <= this.#limitMs && timestampMs >= leastMs && !stopsTime;
   }
 
-  /** `leader` is null for a leader on the first release, which freezes agreed time until its clock catches up. */
-  decided(timestampMs: number, leader: ReplicaId | null): void {
+  decided(timestampMs: number, leader: ReplicaId): void {
     this.#moveOn();
     this.#account(timestampMs - this.#lastMs, leader);
     this.#lastMs = timestampMs;
@@ -107,10 +106,10 @@ export class AgreedTime {
     this.#limitMs = Math.max(this.#limitMs, timestampMs);
   }
 
-  #account(movedMs: number, leader: ReplicaId | null): void {
+  #account(movedMs: number, leader: ReplicaId): void {
     const { nowUs, options } = this.#context;
     const passedMs = Math.min((nowUs - this.#decidedUs) / 1_000, STEP_MS_MAX / AHEAD_SPEED);
-    const begins = leader === null || leader !== this.#leader;
+    const begins = leader !== this.#leader;
     // A new leader does not inherit its predecessor's deficit.
     const owedMs = begins ? Number.NEGATIVE_INFINITY : this.#owedMs + passedMs * LEAST_SPEED - movedMs;
     this.#owedMs = Math.max(owedMs, -options.clockDriftMs);

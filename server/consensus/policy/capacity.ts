@@ -15,7 +15,7 @@ export interface Capacity {
 
 export function capacityOf(context: CoreContext): Capacity {
   const { view, self } = context;
-  /** The highest value of `measure` that Q-1 followers reach. A link without flow control has an infinite window. */
+  /** The highest value of `measure` that Q-1 followers reach. */
   const ofQuorum = (measure: (windowBytes: number, queuedBytes: number) => number): number => {
     const links = context.links();
     const values: number[] = [];

@@ -133,7 +133,7 @@ export class OrderingPolicy implements Policy, Listener {
     const { view, self, nowUs } = this.#context;
     const { batch } = candidate;
     const leader = leaderOf(view, decided.round.regency, batch.instance);
-    this.agreedTime.decided(batch.timestampMs, this.#movesTime(leader) ? leader : null);
+    this.agreedTime.decided(batch.timestampMs, leader);
     const excusedMs = excusedUs(this.#context, decided, candidate) / 1_000;
     this.elapsedTime.decided(elapsedMsOf(batch, this.#lastMs), { own: leader === self, excusedMs });
     this.#queue.decided(batch.requests, nowUs);
@@ -151,15 +151,6 @@ export class OrderingPolicy implements Policy, Listener {
     // The next batch may have been proposed before the restart. Judged by the clock, it would be held as too old.
     if (instance <= this.#journaledAtStart + (early ? 1 : 0)) return timestampMs;
     return early && proposal ? wallMs - (nowUs - proposal.sinceUs) / 1_000 : wallMs;
-  }
-
-  /**
-   * Whether this leader must keep advancing agreed time when agreed time is ahead of the clocks. Only the first release
-   * is exempt; it sends no CLOCK messages and runs only at level 0.
-   */
-  #movesTime(leader: ReplicaId): boolean {
-    const { self, clocks, level } = this.#context;
-    return leader === self || clocks.tells(leader) || level() >= SINCE.leaderMovesTime;
   }
 
   executed({ tookUs, timestampMs, costs, pausesMs, deferred, full }: InputOf<"executed">): void {

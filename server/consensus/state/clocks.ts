@@ -49,11 +49,6 @@ export class Clocks {
     return true;
   }
 
-  /** Whether the member reports its clock. The first release never does. */
-  tells(replica: ReplicaId): boolean {
-    return this.#readings.has(replica);
-  }
-
   /** 0 if the clock is near the median, or if too few clocks are known. */
   correctionMs(wallMs: number, nowUs: number): number {
     const ownMs = wallMs - nowUs / 1_000;

@@ -6,8 +6,7 @@
  * 1. If `admin.access` is "local", only callers on this machine read anything else without encryption. Others need an
  *    encrypted request, signed with a key that the cluster knows, or for status and metrics the token of
  *    `admin.tokenFile`.
- * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and marks the request
- *    accordingly. The replica refuses such a request as a downgrade attack.
+ * 2. No part of a snapshot is sent without encryption.
  * 3. A request with a foreign `Host` does not count as local, because it may come from a web page.
  */
 
@@ -20,18 +19,18 @@ import {
   type AdminRequestCheck,
   parseAuthorization,
   refusalOf,
+  SEAL,
   type SignedGet,
 } from "../../../protocol/gateway/admin-request.ts";
-import { openRequest, UNSEALED_PARAMETER } from "../../../protocol/gateway/sealed-request.ts";
+import { openRequest } from "../../../protocol/gateway/sealed-request.ts";
 import { isOwnHost } from "./host-header.ts";
 
 export interface AdminAccessOptions extends AdminRequestCheck {
   readonly keys: () => BoxKeys;
-  /** "all": everybody may read the status and the metrics, and snapshots may be sent without encryption. */
+  /** "all": everybody may read the status and the metrics. */
   readonly access: "local" | "all";
   /** The bearer token for status and metrics, or null if there is none. */
   readonly token: string | null;
-  mustEncrypt(): boolean;
   /** The host names in the replica's configuration and view; none by default. */
   hostNames?(): readonly string[];
   /** Whether the keys belong to a client, an administrator or a replica of this cluster. */
@@ -51,9 +50,6 @@ const FOREIGN_HOST =
   "the Host header is not a name of this machine or cluster, so the request may come from a web page; use an IP address or " +
   "localhost, pass a client or administrator key to kv, or see admin.tokenFile in node.yaml";
 const WRONG_TOKEN = "the Authorization header does not hold the bearer token of admin.tokenFile";
-const SEAL = "encrypt and sign the request, as kv does";
-const HIDDEN =
-  "this replica supports encrypted requests, but the client was told otherwise; a proxy or an attacker may have altered the response";
 
 export class AdminAccess {
   readonly #options: AdminAccessOptions;
@@ -88,7 +84,7 @@ export class AdminAccess {
   /** The keys that signed a sealed request, if the cluster knows them. Otherwise why the request is refused. */
   signerOf(request: AccessRequest): PublicKeys | string {
     const claim = parseAuthorization(request.authorization);
-    if (!request.sealed || !claim) return SEAL;
+    if (!claim) return SEAL;
     const why = refusalOf(this.#options, request, (keys) =>
       this.#options.knows(keys) ? null : "this key does not belong to a client or administrator of the cluster",
     );
@@ -97,9 +93,7 @@ export class AdminAccess {
 
   /** Why a request for a snapshot is refused, or null. Its signature is checked later (snapshot/access.ts). */
   refusesSnapshot(request: AccessRequest): string | null {
-    if (new URLSearchParams(request.query).has(UNSEALED_PARAMETER)) return HIDDEN;
-    if (request.sealed || isThisMachine(request.remote)) return null;
-    return this.#options.access === "all" && !this.#options.mustEncrypt() ? null : ENCRYPT;
+    return request.sealed ? null : SEAL;
   }
 
   #isOpenTo({ remote }: AccessRequest): boolean {

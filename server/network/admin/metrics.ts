@@ -74,7 +74,6 @@ export class Metrics {
   pendingRequests = 0;
   pendingBytes = 0;
   clientConnections = 0;
-  plainClients = 0;
   watches = 0;
   /** Null if the service keeps no history. */
   history: (KeptHistory & { readonly oldest: string }) | null = null;
@@ -257,11 +256,6 @@ export class Metrics {
         () => this.clockErrorSeconds,
       ],
       ["quorate_client_connections", "Open client connections", () => this.clientConnections],
-      [
-        "quorate_plain_clients",
-        "Clients that connected without encryption in the last 7 days",
-        () => this.plainClients,
-      ],
       ["quorate_watches", "Open client watches at this replica", () => this.watches],
       [
         "quorate_history_oldest_revision",

@@ -35,15 +35,12 @@ export interface LinkEvents {
   onFault(fault: LinkFault): void;
 }
 
-/** A message type, or flow control (links/paced-links.ts). */
-export type LinkFeature = MessageType | "PIECES";
-
 /** Message bytes since the links were opened, excluding framing. */
 export interface Traffic {
   readonly sentBytes: number;
   readonly receivedBytes: number;
   /**
-   * The bytes that the link has been observed to carry in a round trip plus about 100 ms. Null without flow control.
+   * The bytes that the link has been observed to carry in a round trip plus about 100 ms. Null without a link.
    */
   readonly windowBytes: number | null;
 }
@@ -69,13 +66,8 @@ export interface BareLinks {
   /** Closes the link to an admitted replica, and allows no new one. */
   dismiss(replica: ReplicaId): void;
   connected(): readonly ReplicaId[];
-  /**
-   * Whether both ends of the link support this feature; unsupported ones must not be used. False while there is no
-   * link.
-   */
-  knows(peer: ReplicaId, feature: LinkFeature): boolean;
-  /** Closes plain links, and refuses new ones. Only early releases cannot encrypt. */
-  requireEncryption(): void;
+  /** Whether both ends of the link know this type; others must not be sent. False while there is no link. */
+  knows(peer: ReplicaId, type: MessageType): boolean;
   queuedBytes(peer: ReplicaId): number;
   /**
    * Connects to the peer's client port, at `address` or else at its host, and hangs up. Abandons an unfinished probe of
@@ -106,13 +98,10 @@ export interface ClientConnection {
    */
   readonly account: Digest;
   readonly session: number;
-  readonly encrypted: boolean;
   /** True if the client has proved that it holds an administrator's or a member's signing key. */
   readonly administers: boolean;
   /** True if each request arrives in new memory, which the receiver may keep. */
   readonly ownsFrames: boolean;
-  readonly acceptsLargeAnswers: boolean;
-  readonly readsLargeValues: boolean;
   /** True if the flood guard has closed the connection. */
   readonly flooded: boolean;
   /** The bytes received of a frame that arrives in PARTs. */
@@ -151,17 +140,14 @@ export interface GatewayEvents {
   accountOf(client: Digest): Digest;
   /** Whether the holder of this key may connect without being a client. */
   administers(signKey: Uint8Array): boolean;
-  /** Whether an authenticated client may stay connected without encryption. */
-  admitPlain(client: Digest): boolean;
   /** `keys` are the client's proven public keys (64 bytes). */
   onAuthenticated(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
-  /** Must answer with a REQUEST_STATE or PROGRESS. If null, the gateway lacks the capability `largeRequests`. */
-  readonly onRepeat: ((connection: ClientConnection, repeat: Repeat) => void) | null;
-  /** If null, the gateway lacks the capability `uploadGrants`. */
-  readonly onUpload: ((connection: ClientConnection, upload: Upload) => void) | null;
-  /** The cluster's time, for clients whose clock is wrong. With null, no time is sent. */
-  timeMs(): number | null;
+  /** Must answer with a REQUEST_STATE or PROGRESS. */
+  onRepeat(connection: ClientConnection, repeat: Repeat): void;
+  onUpload(connection: ClientConnection, upload: Upload): void;
+  /** The cluster's time, for clients whose clock is wrong. */
+  timeMs(): number;
   /** The encoded view links from this view on. Served even before AUTH. */
   links(fromView: number): readonly Uint8Array[];
   /** The encoded list of addresses, or null if the replica has none. */
@@ -172,9 +158,8 @@ export interface GatewayEvents {
   serves(): boolean;
   /**
    * Answers a sealed request; null if it was not encrypted for this replica. May keep `message`, and never rejects.
-   * If null, the gateway lacks the capability.
    */
-  readonly sealed: ((message: Uint8Array) => Promise<Uint8Array | null>) | null;
+  readonly sealed: (message: Uint8Array) => Promise<Uint8Array | null>;
   onClosed(connection: ClientConnection): void;
   /** `client` is set after AUTH. */
   onFault(fault: { code: string; remote: string; client?: Digest }): void;
@@ -190,8 +175,6 @@ export interface Gateway {
   readonly connections: number;
   /** Sends the new result of `GatewayEvents.collector` to the clients that asked for it. */
   collectorChanged(): void;
-  /** Closes the plain connections, when `GatewayEvents.admitPlain` begins to refuse them. */
-  requireEncryption(): void;
   readonly queuedBytes: number;
   /** Stops accepting connections, then closes every connection with GOING_AWAY. */
   close(): Promise<void>;

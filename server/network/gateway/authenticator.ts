@@ -9,7 +9,6 @@ import { type Auth, authStatement, type CLOSE_CODES, EXPIRED_REASON } from "../.
 export type Authenticate = (
   auth: Auth,
   nonce: Uint8Array,
-  encrypted: boolean,
 ) => { client: Digest; administers?: boolean } | { refused: keyof typeof CLOSE_CODES; reason?: string };
 
 /**
@@ -28,7 +27,7 @@ export function authenticator(options: {
 }): Authenticate {
   const { crypto, cluster, replica, identity, admit, administers } = options;
   const clientOf = new Map<string, Digest>();
-  return (auth, nonce, encrypted) => {
+  return (auth, nonce) => {
     const theirs = publicKeysFrom(auth.keys);
     if (isSmallOrder(theirs.signKey)) return { refused: "UNAUTHENTICATED" }; // every sender can sign with such a key
     const client = clientIdOf(crypto, theirs);
@@ -40,7 +39,7 @@ export function authenticator(options: {
       return { refused: "NOT_A_CLIENT", ...(options.hasExpired(client) && { reason: EXPIRED_REASON }) };
     try {
       const key = sharedMacKey(crypto, { cluster, mine: identity, theirs, purpose: "connect" });
-      const statement = authStatement({ cluster, replica, nonce, client, session: auth.session, encrypted });
+      const statement = authStatement({ cluster, replica, nonce, client, session: auth.session });
       if (!equalMacs(crypto.mac(key, statement), auth.mac)) return { refused: "UNAUTHENTICATED" };
       const proven = claims && crypto.verify(theirs.signKey, statement, signature);
       if (!proven) return admitted ? { client } : { refused: "UNAUTHENTICATED" };

@@ -14,6 +14,7 @@ import {
   CLOSE_CODES,
   decodeClientFrame,
   encodeWelcome,
+  frameTypeOf,
   type SealedFrame,
 } from "../../../protocol/gateway/client-frames.ts";
 import {
@@ -76,13 +77,10 @@ export class ClientSession implements ClientConnection, Receiver {
   closed = false;
   flooded = false;
   followsLeader = false;
-  acceptsLargeAnswers = false;
-  readsLargeValues = false;
   ping: PingName | null = null;
   quietChecks = 0;
   uploadedBytes = 0;
-  /** Null if the gateway cannot encrypt. */
-  encryption: GatewayEncryption | null = null;
+  readonly encryption: GatewayEncryption;
   /** The rate limiter's virtual time: each answer advances it by `ANSWER_MS_MIN`. */
   answersPaidMs = 0;
   readonly together: ((send: () => void) => void) | null;
@@ -96,6 +94,7 @@ export class ClientSession implements ClientConnection, Receiver {
     owner: SessionOwner;
     carrier: Carrier;
     nonce: Uint8Array;
+    encryption: GatewayEncryption;
     openedMs: number;
   }) {
     this.id = options.id;
@@ -103,6 +102,7 @@ export class ClientSession implements ClientConnection, Receiver {
     this.#owner = options.owner;
     this.#carrier = options.carrier;
     this.nonce = options.nonce;
+    this.encryption = options.encryption;
     const { together } = options.carrier;
     this.together =
       together &&
@@ -115,20 +115,16 @@ export class ClientSession implements ClientConnection, Receiver {
     return this.#carrier.remote;
   }
 
-  get encrypted(): boolean {
-    return this.encryption?.begun === true;
-  }
-
   /** Decrypting on this thread has already copied the frame. */
   get ownsFrames(): boolean {
-    return this.encrypted && !this.#carrier.encryption;
+    return !this.#carrier.encryption;
   }
 
   send(frame: Uint8Array): boolean {
     if (this.ping === "BLIND_PING" && frame.length > SLOW_BYTES) this.send(encodeNotice(frame.length));
     if (this.closed) return false;
     this.quietChecks = 0;
-    if (this.#carrier.send(this.encryption?.sent(frame) ?? frame)) {
+    if (this.#carrier.send(this.encryption.sent(frame))) {
       if (this.#carrier.queuedBytes > 0) this.#owner.queued(this);
       return !this.closed;
     }
@@ -138,7 +134,7 @@ export class ClientSession implements ClientConnection, Receiver {
 
   /** Completes the handshake. A carrier that can encrypt does so from now on. */
   welcome(): void {
-    if (this.send(WELCOME) && this.#carrier.encryption) this.encryption?.handOver(this.#carrier.encryption);
+    if (this.send(WELCOME) && this.#carrier.encryption) this.encryption.handOver(this.#carrier.encryption);
   }
 
   get queuedBytes(): number {
@@ -157,12 +153,6 @@ export class ClientSession implements ClientConnection, Receiver {
     this.#owner.remove(this);
   }
 
-  refusePlain(): void {
-    if (this.closed) return;
-    this.#owner.fault("PLAIN", this.remote, this);
-    this.close(CLOSE_CODES.NOT_A_CLIENT, PLAIN_REASON);
-  }
-
   fail(name: CloseName, fault: string, reason: string = name): void {
     if (this.closed) return;
     this.flooded = name === "FLOOD";
@@ -172,8 +162,9 @@ export class ClientSession implements ClientConnection, Receiver {
 
   received(bytes: Uint8Array, isBinary: boolean): void {
     if (this.closed) return;
-    if (isBinary) this.decrypted(this.encryption ? this.encryption.received(bytes) : bytes);
-    else this.fail("BAD_FRAME", "TEXT_FRAME");
+    if (!isBinary) this.fail("BAD_FRAME", "TEXT_FRAME");
+    else if (!this.encryption.begun && frameTypeOf(bytes) === "AUTH") this.fail("NOT_A_CLIENT", "PLAIN", PLAIN_REASON);
+    else this.decrypted(this.encryption.received(bytes));
   }
 
   /** `bytes` is null if the frame could not be decrypted. */
@@ -215,13 +206,11 @@ export class ClientSession implements ClientConnection, Receiver {
         this.#owner.auth(this, frame);
         return;
       case "CAN_GCM":
-        this.encryption?.acceptGcm();
+        this.encryption.acceptGcm();
         return;
+      // Clients send these for gateways of commit 77820643.
       case "CAN_LARGE_ANSWERS":
-        this.acceptsLargeAnswers = true;
-        return;
       case "CAN_LARGE_VALUES":
-        this.readsLargeValues = true;
         return;
       default:
         this.#owner.answer(this, frame);
@@ -238,7 +227,7 @@ export class ClientSession implements ClientConnection, Receiver {
     this.#joiner = null;
     this.uploadedBytes = 0;
     this.#owner.uploaded(this);
-    this.#owner.events.onUpload?.(this, upload);
+    this.#owner.events.onUpload(this, upload);
   }
 
   #join(part: Part): void {

@@ -26,13 +26,7 @@ import {
   encodeNotice,
   encodePong,
 } from "../../../protocol/gateway/capabilities.ts";
-import {
-  type Auth,
-  CLOSE_CODES,
-  encodeHello,
-  NONCE_BYTES,
-  type SealedFrame,
-} from "../../../protocol/gateway/client-frames.ts";
+import { type Auth, CLOSE_CODES, encodeHello, type SealedFrame } from "../../../protocol/gateway/client-frames.ts";
 import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
 import type { Repeat } from "../../../protocol/gateway/large-requests.ts";
 import { type ClientConnection, type GatewayEvents, senderOf } from "../base/contract.ts";
@@ -87,8 +81,7 @@ export interface ClientSessionsOptions {
   readonly authenticate: Authenticate;
   readonly events: Omit<GatewayEvents, "admit" | "administers">;
   readonly limits: GatewayLimits;
-  /** Without these keys, the gateway cannot encrypt. */
-  readonly identity?: Identity;
+  readonly identity: Identity;
   readonly time?: SessionTime;
 }
 
@@ -123,7 +116,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   #uploadedBytes = 0;
   readonly #time: SessionTime;
   readonly #endWatch: () => void;
-  readonly #sealed: SealedQueue | null;
+  readonly #sealed: SealedQueue;
   #lastId = 0;
 
   constructor(options: ClientSessionsOptions) {
@@ -131,8 +124,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     this.events = options.events;
     this.limits = options.limits;
     this.#time = options.time ?? REAL_TIME;
-    const { sealed } = options.events;
-    this.#sealed = sealed ? new SealedQueue(sealed, this.#time) : null;
+    this.#sealed = new SealedQueue(options.events.sealed, this.#time);
     this.#endWatch = this.#time.every(Math.min(1_000, options.limits.handshakeMs / 4), () => this.#expire());
   }
 
@@ -149,19 +141,17 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
    */
   open(carrier: Carrier): ClientSession {
     const { crypto, cluster, replica, view, identity } = this.#options;
-    const timeMs = this.events.timeMs();
-    const encrypts = identity !== undefined;
-    const nonce = timeMs === null ? crypto.random(NONCE_BYTES) : nonceAt(crypto, cluster, { timeMs, encrypts });
+    const nonce = nonceAt(crypto, cluster, this.events.timeMs());
+    const hello = encodeHello({ cluster, replica, view, nonce });
+    const encryption = new GatewayEncryption({ crypto, cluster, own: identity, hello });
     const openedMs = this.#time.nowMs();
-    const session = new ClientSession({ id: ++this.#lastId, owner: this, carrier, nonce, openedMs });
+    const session = new ClientSession({ id: ++this.#lastId, owner: this, carrier, nonce, encryption, openedMs });
     if (this.#open.size >= this.limits.connectionsMax || this.#strangers.size >= this.limits.strangersMax) {
       (this.#strangers.nextToEvict() ?? session).fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
       if (session.closed) return session;
     }
     this.#open.add(session);
     this.#strangers.add(session, carrier.remote);
-    const hello = encodeHello({ cluster, replica, view, nonce });
-    if (identity) session.encryption = new GatewayEncryption({ crypto, cluster, own: identity, hello });
     session.send(hello);
     return session;
   }
@@ -207,12 +197,12 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
 
   repeat(session: ClientSession, repeat: Repeat): void {
     this.floods.recordRequest(session.account, 0, this.#time.nowMs());
-    if (!session.closed) this.events.onRepeat?.(session, repeat);
+    if (!session.closed) this.events.onRepeat(session, repeat);
   }
 
   sealed(session: ClientSession, frame: SealedFrame): void {
     this.floods.recordRequest(session.account, frame.message.length, this.#time.nowMs());
-    if (!session.closed && !this.#sealed?.add(session, frame)) session.fail("BAD_FRAME", "UNEXPECTED_SEALED");
+    if (!session.closed && !this.#sealed.add(session, frame)) session.fail("BAD_FRAME", "UNEXPECTED_SEALED");
   }
 
   wasted(session: ClientSession, bytes: number): void {
@@ -236,9 +226,8 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     session.held = this.floods.barred(session.account, this.#time.nowMs(), claimed !== session.account);
     // The handshake is left to time out, because a refusal would make the client reconnect at once.
     if (session.held) return;
-    const outcome = authenticate(auth, session.nonce, session.encrypted);
+    const outcome = authenticate(auth, session.nonce);
     if ("refused" in outcome) session.fail(outcome.refused, outcome.refused, outcome.reason);
-    else if (!session.encrypted && !this.events.admitPlain(outcome.client)) session.refusePlain();
     else {
       session.administers = outcome.administers ?? false;
       this.#welcome(session, outcome.client, auth.session);
@@ -265,13 +254,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
         session.send(encodeAddresses(this.events.addresses()));
         return;
       case "ASK_CAPABILITIES":
-        session.send(
-          encodeCapabilities({
-            sealedRequests: this.#sealed !== null,
-            largeRequests: this.events.onRepeat !== null,
-            uploadGrants: this.events.onUpload !== null,
-          }),
-        );
+        session.send(encodeCapabilities());
         return;
       case "ASK_LEADER":
         session.followsLeader = true;
@@ -293,10 +276,6 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
 
   collectorChanged(): void {
     for (const session of this.#open) if (session.followsLeader) this.#tellLeader(session);
-  }
-
-  requireEncryption(): void {
-    for (const session of this.#open) if (session.authenticated && !session.encrypted) session.refusePlain();
   }
 
   #welcome(session: ClientSession, client: Digest, number: number): void {
@@ -372,7 +351,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
 
   close(): void {
     this.#endWatch();
-    this.#sealed?.close();
+    this.#sealed.close();
     for (const session of this.#open) session.close(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");
   }
 

@@ -1,6 +1,6 @@
 /**
- * The gateway's end of the encryption of a connection (protocol section 2, "Encryption"). Clients of the first release
- * begin no handshake, and their frames pass unchanged.
+ * The gateway's end of the encryption of a connection (protocol section 2, "Encryption"). Frames before the handshake
+ * pass unchanged, because a client may ask for view links first.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -43,7 +43,7 @@ export class GatewayEncryption {
   }
 
   /**
-   * Gives the keys, if any, to the carrier. Must directly follow the WELCOME, so that no counter is used twice. From
+   * Gives the keys to the carrier. Must directly follow the WELCOME, so that no counter is used twice. From
    * then on only the carrier decrypts, and `received` returns null.
    */
   handOver(carrier: CarrierEncryption): void {

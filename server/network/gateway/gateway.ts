@@ -72,7 +72,6 @@ export async function openGateway(options: GatewayOptions): Promise<Gateway> {
       port: server.port,
       connectionOf: (client, session) => sessions.connectionOf(client, session),
       collectorChanged: () => sessions.collectorChanged(),
-      requireEncryption: () => sessions.requireEncryption(),
       get connections() {
         return sessions.size;
       },

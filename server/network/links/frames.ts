@@ -16,8 +16,8 @@ export type LinkFaultCode =
   /** The peer's id is unknown, is this replica's own, is not the dialled one, or is wrong for its role. */
   | "LINK_IDENTITY"
   | "LINK_MAC"
-  /** The peer cannot encrypt, which level 3 requires. */
-  | "LINK_PLAIN"
+  /** The peer's release cannot encrypt, or lacks a required message type (vocabulary.ts). */
+  | "LINK_TOO_OLD"
   /** A frame was replayed, lost or out of order. */
   | "LINK_COUNTER"
   /** View links that do not lead to a newer view (presentation.ts). */

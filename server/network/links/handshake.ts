@@ -5,8 +5,7 @@
  *    reflection.
  * 2. Both send PROOF, a MAC over both HELLOs. Its key derives from the permanent shared secret, both HELLOs, and the
  *    ids and public keys of sender and receiver, in this order.
- * 3. If both can encrypt, the dialer begins Noise KK, which gives the keys of the frames. Otherwise these derive like
- *    the key of the PROOF, with another label.
+ * 3. The dialer begins Noise KK, which gives the keys of the frames.
  */
 
 import { bytesOf, copyOf, type Digest, EMPTY, sameBytes, utf8 } from "../../../protocol/base/bytes.ts";
@@ -19,11 +18,11 @@ import type { Identity } from "../../../protocol/crypto/identity.ts";
 import { type BoxKeys, NOISE_KK, NoiseHandshake } from "../../../protocol/crypto/noise.ts";
 import { type Member, type ReplicaId, writeTag } from "../../../protocol/ordering/view.ts";
 import { framed, type LinkFaultCode } from "./frames.ts";
-import { bothEncrypt, NONCE_BYTES, type Vocabulary, vocabularyIn } from "./vocabulary.ts";
+import { NONCE_BYTES, type Vocabulary, vocabularyIn } from "./vocabulary.ts";
 
 const MAGIC = 0x5142_4c31; // "QBL1"
 const PROOF_BYTES = 32;
-/** The payload of both Noise messages: the sender supports AES-GCM. Older releases send none, and ignore it. */
+/** The payload of both Noise messages: the sender supports AES-GCM. Peers send AES-GCM frames only after it. */
 const OPENS_GCM = Uint8Array.of(1);
 /** The largest body of a frame before a link is authenticated. */
 export const HANDSHAKE_BODY_BYTES_MAX = 128;
@@ -59,7 +58,6 @@ export interface HandshakeContext extends BoxKeys {
   secretOf(peer: ReplicaId): PeerSecret | undefined;
   /** The peer misbehaved or connects too often: its connections are closed without an answer. */
   refuses(peer: ReplicaId): boolean;
-  mustEncrypt(): boolean;
   /** A new nonce of `NONCE_BYTES` bytes (vocabulary.ts). */
   readonly nonce: () => Uint8Array;
 }
@@ -112,8 +110,6 @@ function decodeHello(bytes: Uint8Array): HelloFields | Rejection {
 interface LinkKeys {
   readonly sendProof: MacKey;
   readonly receiveProof: MacKey;
-  readonly send: MacKey;
-  readonly receive: MacKey;
 }
 
 export class Handshake {
@@ -127,8 +123,6 @@ export class Handshake {
   #dialerHello: Uint8Array = EMPTY;
   #listenerHello: Uint8Array = EMPTY;
   #keys: LinkKeys | null = null;
-  /** The other side's static key, or null if the link will be plain. */
-  #encryptedFor: Uint8Array | null = null;
   #noise: NoiseHandshake | null = null;
   #vocabulary: Vocabulary = new Set();
 
@@ -177,17 +171,17 @@ export class Handshake {
       return { type: "fault", code: "LINK_IDENTITY" };
     }
     if (this.#context.refuses(peer)) return { type: "refused" };
+    const vocabulary = vocabularyIn(this.#context.crypto, this.#nonce, hello.nonce);
+    // Stops before the PROOF, so that a peer that cannot encrypt never sends a message.
+    if (!vocabulary) return { type: "fault", code: "LINK_TOO_OLD" };
     this.#peer = peer;
     this.#peerKey = secret.boxKey;
-    this.#vocabulary = vocabularyIn(this.#context.crypto, this.#nonce, hello.nonce);
+    this.#vocabulary = vocabulary;
     if (this.#role === "dialer") this.#listenerHello = copyOf(body);
     else {
       this.#dialerHello = copyOf(body);
       this.#listenerHello = this.#hello(peer);
     }
-    if (bothEncrypt(this.#context.crypto, this.#nonce, hello.nonce)) this.#encryptedFor = secret.boxKey;
-    // Stops before the PROOF, so that the peer never sends messages on a plain link.
-    else if (this.#context.mustEncrypt()) return { type: "fault", code: "LINK_PLAIN" };
     const keys = this.#deriveKeys(secret, peer);
     this.#keys = keys;
     const proof = framed(bytesOf(this.#proof(keys.sendProof)));
@@ -210,11 +204,9 @@ export class Handshake {
   }
 
   #receiveNoise(body: Uint8Array, noise: NoiseHandshake): HandshakeStep {
-    const payload = noise.read(body);
-    if (payload === null) return { type: "fault", code: "LINK_MAC" };
-    const gcm = payload[0] === OPENS_GCM[0];
+    if (noise.read(body) === null) return { type: "fault", code: "LINK_MAC" };
     const bytes = this.#role === "dialer" ? EMPTY : framed(noise.write(OPENS_GCM));
-    const cipher = FrameCipher.encrypting(this.#context.crypto, noise.keys(), gcm ? "yes" : "no");
+    const cipher = FrameCipher.encrypting(this.#context.crypto, noise.keys(), "yes");
     return { type: "done", peer: this.#peer as ReplicaId, bytes, cipher, vocabulary: this.#vocabulary };
   }
 
@@ -222,9 +214,7 @@ export class Handshake {
     if (body.length !== PROOF_BYTES) return { type: "fault", code: "LINK_HANDSHAKE" };
     const proof = new Reader(body).rawLatin1(PROOF_BYTES);
     if (!equalMacs(proof, this.#proof(keys.receiveProof))) return { type: "fault", code: "LINK_MAC" };
-    if (this.#encryptedFor) return this.#beginNoise(this.#encryptedFor);
-    const cipher = FrameCipher.plain(this.#context.crypto, keys);
-    return { type: "done", peer: this.#peer as ReplicaId, bytes: EMPTY, cipher, vocabulary: this.#vocabulary };
+    return this.#beginNoise(this.#peerKey);
   }
 
   #proof(key: MacKey): Digest {
@@ -238,15 +228,12 @@ export class Handshake {
     const salt = crypto.sha256(new Writer().bytes(this.#dialerHello).bytes(this.#listenerHello).view());
     const mine = { id: self, boxKey: this.#context.boxKey };
     const theirs = { id: peer, boxKey: secret.boxKey };
-    const derive = (label: string, from: typeof mine, to: typeof mine): MacKey => {
-      const info = writeTag(new Writer(), label, cluster).u32(from.id).u32(to.id).raw(from.boxKey).raw(to.boxKey);
-      return crypto.macKey(crypto.hkdf(secret.secret, bytesOf(salt), info.finish(), 32));
+    const derive = (from: typeof mine, to: typeof mine): MacKey => {
+      const info = writeTag(new Writer(), "quorate/link-proof-key/1", cluster).u32(from.id).u32(to.id);
+      return crypto.macKey(
+        crypto.hkdf(secret.secret, bytesOf(salt), info.raw(from.boxKey).raw(to.boxKey).finish(), 32),
+      );
     };
-    return {
-      sendProof: derive("quorate/link-proof-key/1", mine, theirs),
-      receiveProof: derive("quorate/link-proof-key/1", theirs, mine),
-      send: derive("quorate/link-frame-key/1", mine, theirs),
-      receive: derive("quorate/link-frame-key/1", theirs, mine),
-    };
+    return { sendProof: derive(mine, theirs), receiveProof: derive(theirs, mine) };
   }
 }

@@ -1,12 +1,12 @@
 /**
  * Adds flow control to real or simulated links (protocol section 2, "Flow control"). Large messages travel in
- * acknowledged pieces, so that all other messages overtake them and the receiver sees their progress. A peer on an
- * earlier release gets whole messages, in order.
+ * acknowledged pieces, so that all other messages overtake them and the receiver sees their progress.
  */
 import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { BareLinks, LinkEvents, LinkFeature, Links, ProbeResult, Traffic } from "../base/contract.ts";
+import type { BareLinks, LinkEvents, Links, ProbeResult, Traffic } from "../base/contract.ts";
 import { BulkQueue } from "./bulk-queue.ts";
 import type { LinkFaultCode } from "./frames.ts";
 import { Assembly, bulkTypeOf, decodeRecord, encodeRecord, isRecord, LANES, type PieceHeader } from "./pieces.ts";
@@ -39,11 +39,11 @@ export class PacedLinks implements Links {
     this.events = {
       onMessage: (from, payload) => this.#receive(from, payload),
       onProgress: (from, { bytes }) => {
-        const flow = this.#flows.get(from);
-        if (!flow || flow.header) events.onProgress(from, { type: flow?.header?.type ?? null, bytes });
+        const header = this.#flows.get(from)?.header;
+        if (header) events.onProgress(from, { type: header.type, bytes });
       },
       onConnected: (peer) => {
-        if (this.#inner.knows(peer, "PIECES")) this.#flows.set(peer, new Flow());
+        this.#flows.set(peer, new Flow());
         events.onConnected(peer);
       },
       onDisconnected: (peer) => {
@@ -121,7 +121,7 @@ export class PacedLinks implements Links {
   }
 
   #transmit(peer: ReplicaId, payload: Uint8Array): void {
-    if (this.#flows.has(peer) || this.#inner.knows(peer, "STATUS")) this.#counters(peer).sentBytes += payload.length;
+    if (this.#flows.has(peer)) this.#counters(peer).sentBytes += payload.length;
     this.#inner.send(peer, payload);
   }
 
@@ -202,12 +202,8 @@ export class PacedLinks implements Links {
     return this.#inner.connected();
   }
 
-  knows(peer: ReplicaId, feature: LinkFeature): boolean {
-    return this.#inner.knows(peer, feature);
-  }
-
-  requireEncryption(): void {
-    this.#inner.requireEncryption();
+  knows(peer: ReplicaId, type: MessageType): boolean {
+    return this.#inner.knows(peer, type);
   }
 
   close(): Promise<void> {

@@ -34,10 +34,9 @@ export interface TcpLinkOptions {
 }
 
 export class TcpLink {
-  /** Null until the handshake is done, which also sets `vocabulary` and `encrypted`. */
+  /** Null until the handshake is done, which also sets `vocabulary`. */
   peer: ReplicaId | null = null;
   vocabulary: Vocabulary = new Set();
-  encrypted = false;
   remote = "";
   /** Set by every chunk, and cleared by tcp-links.ts to detect silence. */
   heard = true;
@@ -174,7 +173,6 @@ export class TcpLink {
         clearTimeout(this.#deadline);
         this.peer = step.peer;
         this.vocabulary = step.vocabulary;
-        this.encrypted = step.cipher.encrypts;
         this.#events.onAuthenticated(this, step.peer);
         return null;
     }

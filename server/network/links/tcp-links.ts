@@ -10,9 +10,10 @@ import { HANDSHAKE_MS_MAX, LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/l
 import { hostPort } from "../../../protocol/config/host-name.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
+import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import { realClock } from "../../ports/clock.ts";
-import type { BareLinks, LinkEvents, LinkFeature, Links, ProbeResult } from "../base/contract.ts";
+import type { BareLinks, LinkEvents, Links, ProbeResult } from "../base/contract.ts";
 import { withoutPort } from "../base/fault-log.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
 import { Strangers } from "../base/strangers.ts";
@@ -114,7 +115,6 @@ class TcpLinks implements BareLinks {
   readonly #server: Server;
   readonly #strangers = new Strangers<TcpLink>();
   #dirty: Slot[] = [];
-  #mustEncrypt = false;
   #watch: NodeJS.Timeout | null = null;
   #closed = false;
 
@@ -133,7 +133,6 @@ class TcpLinks implements BareLinks {
       boxKey: identity.boxKey,
       secretOf: (peer) => this.#slots.get(peer)?.secret,
       refuses: (peer) => this.#refuses(peer),
-      mustEncrypt: () => this.#mustEncrypt,
       nonce: options.nonce ?? (() => nonceOf(crypto, VOCABULARY)),
     };
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
@@ -238,13 +237,8 @@ class TcpLinks implements BareLinks {
     return ids.sort((a, b) => a - b);
   }
 
-  knows(peer: ReplicaId, feature: LinkFeature): boolean {
-    return this.#slots.get(peer)?.link?.vocabulary.has(feature) ?? false;
-  }
-
-  requireEncryption(): void {
-    this.#mustEncrypt = true;
-    for (const { link } of this.#slots.values()) if (link && !link.encrypted) link.close("LINK_PLAIN");
+  knows(peer: ReplicaId, type: MessageType): boolean {
+    return this.#slots.get(peer)?.link?.vocabulary.has(type) ?? false;
   }
 
   queuedBytes(peer: ReplicaId): number {
@@ -298,11 +292,6 @@ class TcpLinks implements BareLinks {
   }
 
   onAuthenticated(link: TcpLink, peer: ReplicaId): void {
-    // The handshake may have begun before encryption was required.
-    if (this.#mustEncrypt && !link.encrypted) {
-      link.close("LINK_PLAIN");
-      return;
-    }
     const slot = this.#slots.get(peer) as Slot;
     this.#strangers.delete(link);
     if (slot.dialling === link) slot.dialling = null;

@@ -4,8 +4,8 @@
  * two for flow control and encryption.
  *
  * Invariants:
- * 1. The first release ignores the content of nonces, and sends random ones. These have the right hash with a
- *    probability of 2^-64.
+ * 1. A link exists only if both ends encrypt and know `REQUIRED_VOCABULARY`. A random nonce, as the first release
+ *    sends, has the right hash with a probability of 2^-64.
  * 2. The PROOFs cover both HELLOs, so an attacker cannot change the nonces.
  * 3. No message is sent on a link whose other end does not know its type, because it would close the link.
  */
@@ -13,24 +13,23 @@ import { latin1, utf8, writeLatin1 } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { MESSAGE_NUMBERS } from "../../../protocol/ordering/messages.ts";
-import type { LinkFeature } from "../base/contract.ts";
+import { MESSAGE_NUMBERS, type MessageType } from "../../../protocol/ordering/messages.ts";
 
-export type Vocabulary = ReadonlySet<LinkFeature>;
+export type Vocabulary = ReadonlySet<MessageType>;
 
 export const NONCE_BYTES = 32;
 const RANDOM_BYTES = 16;
 const NUMBERS_BYTES = 8;
 const CHECK_BYTES = 8;
-/** The highest message number of the first release, which advertises no message types. */
-const FIRST_RELEASE_LAST = 22;
+/** The highest message number of the oldest release that may be a peer. */
+const REQUIRED_LAST = 34;
 
-/** Feature bits. No message uses these numbers. */
+/** Feature bits, which every peer must set. No message uses these numbers. */
 const PIECES = 62;
 const ENCRYPTS = 63;
+const FEATURES: readonly number[] = [PIECES, ENCRYPTS];
 
-const BITS: Readonly<Record<LinkFeature, number>> = { ...MESSAGE_NUMBERS, PIECES };
-const TYPES = Object.keys(BITS) as LinkFeature[];
+const TYPES = Object.keys(MESSAGE_NUMBERS) as MessageType[];
 assert(RANDOM_BYTES + NUMBERS_BYTES + CHECK_BYTES === NONCE_BYTES, "a nonce has room for all of it");
 assert(
   Object.values(MESSAGE_NUMBERS).every((number) => number < PIECES),
@@ -38,15 +37,13 @@ assert(
 );
 
 export const VOCABULARY: Vocabulary = new Set(TYPES);
-/** The vocabulary that every release supports. */
-export const FIRST_VOCABULARY: Vocabulary = new Set(TYPES.filter((type) => BITS[type] <= FIRST_RELEASE_LAST));
+export const REQUIRED_VOCABULARY: Vocabulary = new Set(TYPES.filter((type) => MESSAGE_NUMBERS[type] <= REQUIRED_LAST));
 
-/** `encrypts` is false only in tests that imitate an earlier release. */
-export function nonceOf(crypto: Crypto, vocabulary: Vocabulary, { encrypts } = { encrypts: true }): Uint8Array {
+/** Only tests pass other `features`. */
+export function nonceOf(crypto: Crypto, vocabulary: Vocabulary, features = FEATURES): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   nonce.set(crypto.random(RANDOM_BYTES));
-  const numbers = [...vocabulary].map((type) => BITS[type]);
-  for (const number of encrypts ? [...numbers, ENCRYPTS] : numbers) {
+  for (const number of [...numbersOf(vocabulary), ...features]) {
     const at = RANDOM_BYTES + (number >> 3);
     nonce[at] = (nonce[at] as number) | (1 << (number & 7));
   }
@@ -54,23 +51,16 @@ export function nonceOf(crypto: Crypto, vocabulary: Vocabulary, { encrypts } = {
   return nonce;
 }
 
-export function vocabularyIn(crypto: Crypto, one: Uint8Array, other: Uint8Array): Vocabulary {
-  const [ours, theirs] = [named(crypto, one), named(crypto, other)];
-  return new Set(TYPES.filter((type) => ours.has(type) && theirs.has(type)));
+/** Null if one of the ends is too old (invariant 1). */
+export function vocabularyIn(crypto: Crypto, one: Uint8Array, other: Uint8Array): Vocabulary | null {
+  const isChecked = (nonce: Uint8Array): boolean => latin1(nonce.subarray(-CHECK_BYTES)) === checkOf(crypto, nonce);
+  const inBoth = (number: number): boolean => hasBit(one, number) && hasBit(other, number);
+  if (![one, other].every(isChecked) || ![...numbersOf(REQUIRED_VOCABULARY), ...FEATURES].every(inBoth)) return null;
+  return new Set(TYPES.filter((type) => inBoth(MESSAGE_NUMBERS[type])));
 }
 
-export function bothEncrypt(crypto: Crypto, one: Uint8Array, other: Uint8Array): boolean {
-  return [one, other].every((nonce) => isChecked(crypto, nonce) && hasBit(nonce, ENCRYPTS));
-}
-
-/** False for the random nonces of the first release. */
-function isChecked(crypto: Crypto, nonce: Uint8Array): boolean {
-  return latin1(nonce.subarray(NONCE_BYTES - CHECK_BYTES)) === checkOf(crypto, nonce);
-}
-
-function named(crypto: Crypto, nonce: Uint8Array): Vocabulary {
-  if (!isChecked(crypto, nonce)) return FIRST_VOCABULARY;
-  return new Set(TYPES.filter((type) => hasBit(nonce, BITS[type])));
+function numbersOf(vocabulary: Vocabulary): number[] {
+  return [...vocabulary].map((type) => MESSAGE_NUMBERS[type]);
 }
 
 function hasBit(nonce: Uint8Array, number: number): boolean {

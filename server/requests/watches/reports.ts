@@ -13,7 +13,6 @@ import { bytesOf, type Digest, EMPTY, keepable } from "../../../protocol/base/by
 import { DELETED_KEYS_MAX, EARLIER_LIMITS, RANGE_BYTES_MAX, WATCH_CHANGES_MAX } from "../../../protocol/base/limits.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { encodeResults } from "../../../protocol/store/commands.ts";
-import { hasLargeValue } from "../../../protocol/store/large-values.ts";
 import { NO_STAMP, STAMP_BYTES, wireStamp } from "../../../protocol/store/stamp.ts";
 import {
   encodeStoreResult,
@@ -45,8 +44,6 @@ export class Report {
   readonly after: number;
   readonly upTo: number;
   readonly size: number;
-  /** True if older clients cannot decode one of the values. */
-  readonly hasLargeValue: boolean;
   readonly #crypto: Crypto;
   readonly #stamps: boolean;
   /** Dropped once they are encoded, because objects take several times the memory. */
@@ -62,7 +59,6 @@ export class Report {
     this.after = after;
     this.upTo = upTo;
     this.size = changes.length;
-    this.hasLargeValue = changes.some(hasLargeValue);
     this.#changes = changes;
   }
 

@@ -15,14 +15,13 @@
 import { bytesOf, type Digest } from "../../../protocol/base/bytes.ts";
 import { assert, decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
-import { ENTRY_COST, WATCH_CHANGES_MAX, WATCH_RANGES_MAX } from "../../../protocol/base/limits.ts";
+import { ENTRY_COST, WATCH_RANGES_MAX } from "../../../protocol/base/limits.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import type { Rights } from "../../../protocol/ordering/grants.ts";
 import type { Envelope, Request } from "../../../protocol/ordering/request.ts";
 import { encodeResults } from "../../../protocol/store/commands.ts";
-import { UNREADABLE_VALUE } from "../../../protocol/store/large-values.ts";
 import { CLIENT_LIST_ADVICE, missingRightText } from "../../../protocol/store/refusal-messages.ts";
 import {
   decodeStoreCommand,
@@ -410,16 +409,6 @@ export class Watches {
       return this.#say(feed.connection, watch, { position: history.revision, result: end });
     }
     const report = this.#reports.next(history, filter, watch);
-    if (report.size > WATCH_CHANGES_MAX && !feed.connection.acceptsLargeAnswers) {
-      // The client cannot decode this report. Send `compacted`, so that it rereads the keys and continues.
-      this.#remove(watch);
-      const result: StoreResult = { type: "compacted", oldest: report.upTo };
-      return this.#say(feed.connection, watch, { position: history.revision, result });
-    }
-    if (report.hasLargeValue && !feed.connection.readsLargeValues) {
-      this.#remove(watch);
-      return this.#say(feed.connection, watch, { position: history.revision, result: UNREADABLE_VALUE });
-    }
     watch.clean = report.upTo;
     // A watch that has not reached the newest revision goes to the end of the queue.
     feed.due.delete(watch);

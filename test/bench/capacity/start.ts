@@ -13,7 +13,7 @@ import { systemClock } from "../../../client/base/clock.ts";
 import { storedViews } from "../../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { bytes, connect, type Kv, op } from "../../../client/index.ts";
-import { SessionNumbers } from "../../../client/public.ts";
+import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { Session } from "../../../client/session/session.ts";
 import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { HISTORY_CHANGES_MAX } from "../../../protocol/base/limits.ts";

@@ -120,7 +120,6 @@ function connectionOf(id: number, client: Digest): ClientConnection {
     client,
     account: client,
     session: 1,
-    encrypted: true,
     queuedBytes: 0,
     send: () => true,
     together: null,

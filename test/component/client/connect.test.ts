@@ -15,6 +15,7 @@ import { DIAL_OPTIONS } from "../../../platform/dial-options.ts";
 import { keyFileText } from "../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
 import { type ClusterFile, clusterFileText } from "../../../protocol/membership/cluster.ts";
+import { EncryptingGateways } from "../../unit/client/encrypting-gateways.ts";
 import { FakeClock, FakeCluster } from "../../unit/client/fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../../unit/client/fixture.ts";
 
@@ -43,7 +44,7 @@ async function listening(options: { only?: readonly number[] } = {}) {
     else cleanups.push(close);
     server.on("connection", (socket) => {
       state.sockets++;
-      const channel = cluster.open(cluster.replica(at).member, {
+      const channel = new EncryptingGateways(cluster).open(cluster.replica(at).member, {
         onFrame: (bytes) => socket.send(bytes),
         onClosed: ({ code }) => socket.close(code === 0 || code === 1006 ? 1011 : code),
       });

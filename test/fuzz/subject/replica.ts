@@ -211,8 +211,6 @@ export class Replica {
         client,
         account: client,
         queuedBytes: 0,
-        acceptsLargeAnswers: true,
-        readsLargeValues: true,
       } as ClientConnection);
     this.#connections.set(name, connection);
     return connection;

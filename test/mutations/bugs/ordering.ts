@@ -249,8 +249,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: a link carries only messages that both its ends know",
     foundBy: "test/unit/network/links/vocabulary.test.ts",
     file: "server/network/links/vocabulary.ts",
-    find: "ours.has(type) && theirs.has(type)",
-    replace: "ours.has(type) || theirs.has(type)",
+    find: "[...numbersOf(REQUIRED_VOCABULARY), ...FEATURES].every(inBoth)",
+    replace: "FEATURES.every(inBoth)",
   },
   {
     name: "early-before-the-record",

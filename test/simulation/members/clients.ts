@@ -101,7 +101,7 @@ export class Clients {
       const machine = this.#listenerAt(at ?? member);
       if (machine) return wire.open({ ...member, id: machine.self }, events);
       scheduler.after(1_000, () => events.onClosed({ code: 0, reason: "refused" }));
-      return { send: () => undefined, close: () => undefined, queuedBytes: 0, encrypted: true };
+      return { send: () => undefined, close: () => undefined, queuedBytes: 0 };
     };
     return encrypting({ open }, crypto);
   }

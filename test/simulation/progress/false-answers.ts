@@ -15,8 +15,7 @@ function stall({ guild }: Answerer, { grants }: { readonly grants: boolean }): T
       if (isRejection(frame)) return null;
       const instead = (lie: Uint8Array) => [{ ...answer, frame: lie }];
       if (frame.type === "GRANT") return grants ? null : [];
-      if (frame.type === "REQUEST_STATE")
-        return instead(encodeRequestState(frame.sequence, grants ? "unwanted" : "expected"));
+      if (frame.type === "REQUEST_STATE") return instead(encodeRequestState(frame.sequence, "unwanted"));
       if (frame.type === "REPLY") return instead(answer.authentic({ ...frame, ...busy }));
       if (frame.type === "COLLECTED_REPLY") return [];
       if (frame.type !== "PROGRESS") return null;

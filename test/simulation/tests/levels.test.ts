@@ -110,37 +110,6 @@ describe.each(MODES)("a protocol level upgrade in $mode mode", (sizes) => {
     await until(at, () => sleeper.executor?.level === 1 && at.world.converged(at.world.machines));
   });
 
-  it("cuts off a replica that cannot encrypt its links from level 3 on, until that replica runs the new release", async () => {
-    const at = worldOf(sizes);
-    const old = machineOf(at, 2);
-    old.levelNewest = 2;
-    at.world.start();
-    await progress(at);
-    const others = at.world.machines.filter((machine) => machine !== old);
-    for (let level = 1; level <= 3; level++) {
-      // It must not learn of level 3 from the others, because it would stop then.
-      if (level === 3) old.crash({ keep: "all", linger: false });
-      at.administrator.raise(level);
-      await until(at, () => others.every(({ executor }) => executor?.level === level));
-    }
-    const linksOf = ({ parts, number }: Machine) => parts.links.connected(number).length;
-    old.start();
-    await progress(at);
-    // A restarted replica reads the encryption requirement from its state.
-    const again = machineOf(at, 0);
-    again.crash({ keep: "all", linger: false });
-    again.start();
-    await until(at, () => linksOf(again) === others.length - 1);
-    await at.world.run({ untilUs: at.world.nowUs + 5 * SECOND_US });
-    expect([linksOf(old), at.ended]).toEqual([0, []]);
-    old.crash({ keep: "all", linger: false });
-    old.levelNewest = 3;
-    old.start();
-    await until(at, () => old.executor?.level === 3 && at.world.converged(at.world.machines), 60);
-    await progress(at);
-    expectNoRepairsOrRejections(at);
-  });
-
   it("succeeds although the leader runs the old release, and that leader exits with LEVEL_UNKNOWN", async () => {
     const at = worldOf(sizes);
     machineOf(at, 0).levelNewest = 0;

@@ -84,8 +84,6 @@ describe("a member that was removed from the cluster", () => {
     member.parts.links.attach({
       machine: REMOVED,
       vocabulary: VOCABULARY,
-      encrypts: true,
-      mustEncrypt: false,
       onMessages: (_, payloads) => {
         for (const message of payloads.map(decodeMessage)) if (!isRejection(message)) got.push(message);
       },

@@ -44,7 +44,6 @@ async function rawClient(world: FaultFreeWorld, name: string) {
             replica: member.id,
             nonce: frame.nonce,
             session,
-            encrypted: channel.encrypts === true,
           }),
         );
       },

@@ -92,7 +92,7 @@ const CLIENT_PORT_ATTACKS: Record<string, (cluster: TestCluster, replica: number
     if (!member) throw new Error("no such member");
     const key = sharedMacKey(nodeCrypto, { cluster: other, mine, theirs: member, purpose: "connect" });
     const client = clientIdOf(nodeCrypto, mine);
-    const statement = authStatement({ cluster: other, replica, nonce, client, session: 1, encrypted: false });
+    const statement = authStatement({ cluster: other, replica, nonce, client, session: 1 });
     stranger.send(
       encodeAuth({ keys: publicKeysBytes(mine), session: 1, mac: nodeCrypto.mac(key, statement), signature: null }),
     );

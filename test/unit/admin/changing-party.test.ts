@@ -65,21 +65,8 @@ test("rules and quotas on which no two answers agree are read again, instead of 
   expect((await changing().usage({ clients: [] })).quotas).toEqual([{ party: "bob", bytes: 29 }]);
 });
 
-test.each([
-  [
-    "with their effective rights if one of four replicas claims to run an older release",
-    (replica: number) => replica === BOB,
-    true,
-  ],
-  [
-    "without their effective rights if two of four replicas run an older release",
-    (replica: number) => replica <= BOB,
-    false,
-  ],
-])("listing clients succeeds %s", async (_, isOld, hasEffective) => {
-  const { reads } = readsOf(new Shared(), (replica, path, answer) =>
-    isOld(replica) && /settled|managed|policy/.test(path) ? NOT_FOUND : answer(),
-  );
+test("listing clients succeeds if one of four replicas claims not to know the reads", async () => {
+  const { reads } = readsOf(new Shared(), (replica, _, answer) => (replica === BOB ? NOT_FOUND : answer()));
   const { clients } = await reads.clients();
-  expect([clients.length, clients.every(({ effective }) => effective)]).toEqual([6, hasEffective]);
+  expect([clients.length, clients.every(({ effective }) => effective)]).toEqual([6, true]);
 });

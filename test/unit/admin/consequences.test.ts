@@ -1,6 +1,5 @@
 /** The predictions of usage and of lost history, compared with what the real executor then does. */
 import { describe, expect, test } from "vitest";
-import { OLDER_RELEASE } from "../../../admin/reads/equal-answers.ts";
 import { readUsage, type UsageSources } from "../../../admin/reads/read-present.ts";
 import { settleUsage } from "../../../admin/reads/settling.ts";
 import type { AccessState } from "../../../admin/review/access-state.ts";
@@ -14,12 +13,10 @@ import {
 } from "../../../admin/review/consequences.ts";
 import { predictUsage } from "../../../admin/review/effects/usage.ts";
 import { formatBytes } from "../../../client/base/text.ts";
-import { bytesOf, hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { decode, encode } from "../../../protocol/base/codec.ts";
-import { QuorateError } from "../../../protocol/base/errors.ts";
 import { encodeStep } from "../../../protocol/governance/statements.ts";
 import { USAGE_READ } from "../../../protocol/governance/usage-read.ts";
-import { presentPage } from "../../../server/governance/present.ts";
 import { usagePage } from "../../../server/governance/usage.ts";
 import { crypto } from "../protocol/view-fixture.ts";
 import { deletePrefix, id, quota, rule, Shared, successor } from "../service/rules/fixture.ts";
@@ -30,26 +27,10 @@ const MIB = 2 ** 20;
 const MONTH = { seconds: 30 * 86_400, changes: 1e6, bytes: 2 ** 30 };
 const DAVE = hex(bytesOf(id("dave")));
 
-/** With `released`, the replicas know only their status and the read `present`. */
-async function usageOf(cluster: Shared, { released = false, clients = [] as string[] } = {}): Promise<ClusterUsage> {
-  const { executor } = cluster;
-  const position = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: 0, historyDigest: "" };
-  const status = {
-    ...position,
-    cluster: "0".repeat(64),
-    usage: executor.governed.rules?.usage,
-    history: { oldest: "0", ...cluster.kept },
-  };
-  const sources: UsageSources = {
-    known: () => ({ chain: { newest: executor.view }, addresses: null }) as never,
-    members: {
-      ask: async ({ id: replica }) =>
-        ({ problem: null, status: 200, body: utf8(JSON.stringify({ replica, ...status })) }) as never,
-    },
+async function usageOf({ executor }: Shared, { clients = [] as string[] } = {}): Promise<ClusterUsage> {
+  const sources: Pick<UsageSources, "reads"> = {
     reads: {
-      present: async (question) => presentPage(executor, question, false),
       async usage(question) {
-        if (released) throw new QuorateError("REFUSED", "an older release", { reason: OLDER_RELEASE });
         return decode(
           USAGE_READ.answer,
           new Uint8Array(encode(USAGE_READ.answer, { view: 0, page: usagePage(executor, question) })),
@@ -57,7 +38,7 @@ async function usageOf(cluster: Shared, { released = false, clients = [] as stri
       },
     },
   };
-  return (await readUsage(sources, clients, {})) as ClusterUsage;
+  return await readUsage(sources, clients, {});
 }
 
 function stageOf({ executor }: Shared): Stage {
@@ -150,12 +131,12 @@ describe("the warning about the history", () => {
     expect(Number(/up to (\d+)/.exec(history.join())?.[1])).toBeGreaterThanOrEqual(lost);
   });
 
-  test("admits that released replicas do not know what a renamed client brings", async () => {
+  test("admits that an inexact usage does not show what a renamed client brings", async () => {
     const cluster = afterChurn(8);
     const { state } = await readsOf(cluster).reads.access();
     const steps = [encodeStep("name", { key: bytesOf(id("dave")), name: "bob/new" })];
     const possible = transitionOf(crypto, state as AccessState, steps);
-    const { warnings } = predictUsage(possible, steps, await usageOf(cluster, { released: true }));
+    const { warnings } = predictUsage(possible, steps, { ...(await usageOf(cluster)), isExact: false });
     expect(warnings.map(({ text }) => text)).toEqual([
       expect.stringMatching(/how much data dave .* brings to bob.*history/),
     ]);
@@ -175,13 +156,6 @@ describe("the warning about the history", () => {
     const before = stageOf(cluster);
     expect(historyWarnings(await usageOf(cluster), before, { ...before, level: 9 })).toHaveLength(1);
   });
-
-  test("is less precise, but not missing, with replicas of release 0.4.0", async () => {
-    const cluster = afterChurn(7, 16 * MIB);
-    expect((await usageOf(cluster, { released: true })).quotas).toEqual(stageOf(cluster).quotas);
-    const { history } = await observe(cluster, () => cluster.upgrade(8), { released: true });
-    expect(history).toEqual([expect.stringMatching(/may lose all of its \d+ changes.* for dave may exceed/)]);
-  });
 });
 
 describe("the warning about a quota", () => {
@@ -192,16 +166,13 @@ describe("the warning about a quota", () => {
     return cluster;
   }
 
-  test.each([false, true])(
-    "says that a successor will be above it at level 8 (released replicas: %s)",
-    async (released) => {
-      const cluster = filled(8);
-      const { quotas, effects } = await observe(cluster, inherit, { released });
-      const used = `alice will use ${formatBytes(cluster.usage("alice")?.used ?? 0)} of its quota of 1.0 MiB, including 588.0 KiB`;
-      expect([quotas, effects]).toEqual([[expect.stringContaining(used)], [expect.stringContaining(used)]]);
-      expect(cluster.tries("alice", put("alice/2", ""))).toEqual(["QUOTA_EXCEEDED"]);
-    },
-  );
+  test("says that a successor will be above it at level 8", async () => {
+    const cluster = filled(8);
+    const { quotas, effects } = await observe(cluster, inherit);
+    const used = `alice will use ${formatBytes(cluster.usage("alice")?.used ?? 0)} of its quota of 1.0 MiB, including 588.0 KiB`;
+    expect([quotas, effects]).toEqual([[expect.stringContaining(used)], [expect.stringContaining(used)]]);
+    expect(cluster.tries("alice", put("alice/2", ""))).toEqual(["QUOTA_EXCEEDED"]);
+  });
 
   test("says at level 9 only that the successor cannot write all that it inherits", async () => {
     const cluster = filled(9);
@@ -215,13 +186,6 @@ describe("the warning about a quota", () => {
       cluster.apply({ ...quota("*", 500_000), ...quota("dave", MIB) }),
     );
     expect(quotas).toEqual([expect.stringMatching(/^alice will use .* until it deletes 99\.7 KiB/)]);
-  });
-
-  test("admits that released replicas do not know the usage of a party that was removed earlier", async () => {
-    const cluster = filled(8);
-    cluster.removeParty("dave");
-    const { quotas } = await observe(cluster, () => cluster.apply(successor("dave", "alice")), { released: true });
-    expect(quotas).toEqual([expect.stringContaining("cannot tell how much of the data of dave")]);
   });
 });
 

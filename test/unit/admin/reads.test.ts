@@ -116,7 +116,7 @@ describe("quorum reads of governance data (client names, rights and log)", () =>
     ["is not ready", "not-ready"],
     ["refuses access", { problem: null, status: 403, body: EMPTY }],
     ["sends a malformed answer", { problem: null, status: 200, body: Uint8Array.of(0xff, 1) }],
-    ["runs an older release", { problem: "is old", cause: "unsupported" }],
+    ["runs an older release", { problem: null, status: 404, body: EMPTY }],
   ])("succeed without a retry if one replica %s", async (_, behaviour) => {
     const cluster = new Cluster();
     cluster.behaviours.set(0, behaviour);
@@ -130,15 +130,10 @@ describe("quorum reads of governance data (client names, rights and log)", () =>
     await expect(cluster.reads().clients(SHORT_TIMEOUT)).rejects.toThrow(/replica 0: is not ready/);
   });
 
-  test("fail with OLDER_RELEASE if too many replicas run an older release, and stop on an abort signal", async () => {
+  test("name the replicas whose release is too old, and stop on an abort signal", async () => {
     const cluster = new Cluster();
-    for (const id of [0, 1]) cluster.behaviours.set(id, { problem: "is old", cause: "unsupported" });
-    await expect(cluster.reads().names()).rejects.toMatchObject({
-      code: "REFUSED",
-      detail: { reason: "OLDER_RELEASE" },
-    });
-    cluster.behaviours.set(1, "silent");
-    await expect(cluster.reads().names(SHORT_TIMEOUT)).rejects.toMatchObject({ detail: { reason: "OLDER_RELEASE" } });
+    for (const id of [0, 1]) cluster.behaviours.set(id, { problem: null, status: 404, body: EMPTY });
+    await expect(cluster.reads().names(SHORT_TIMEOUT)).rejects.toThrow("replica 0: runs a release that is too old");
     await expect(cluster.reads().names({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: "ABORTED" });
   });
 });
@@ -163,7 +158,7 @@ test("a replica refuses a client without full read access on every governance ro
   const handlers = readHandlers({ crypto, readable: () => executor, nowMs: () => NOW });
   const allowed = handlers.filter(([, handler]) => handler({ body: EMPTY, keys: APP }).status !== 403);
   expect(allowed.map(([path]) => path)).toEqual(
-    ["names", "settled-names", "managed-names", "view-names"].map((name) => `/governance/${name}`),
+    ["settled-names", "managed-names", "view-names"].map((name) => `/governance/${name}`),
   );
 });
 

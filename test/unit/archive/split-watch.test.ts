@@ -2,7 +2,6 @@
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
-import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { SplitWatch } from "../../../server/archive/split-watch.ts";
 import { viewOfSize } from "./fixture.ts";
@@ -17,8 +16,6 @@ class Member {
   readonly watch: SplitWatch;
   /** Members with the same letter have the same state; "-" is down. */
   side: string;
-  /** Runs a release without summaries and early roots. */
-  isOld = false;
   lags = false;
   readonly #world: World;
   readonly #id: number;
@@ -34,9 +31,7 @@ class Member {
         measure: () => ({ bytes: world.bytes, entries: 0 }),
         hasRoot: (instance) => this.roots.includes(instance),
         takeRoot: () => this.takeRoot(),
-        decidedBy: (member) => world.members[member]?.executor.applied.instance,
         place: () => PLACE,
-        send: (to, { type }: Message) => type === "FETCH_OFFER" && world.members[to]?.takeRoot(),
         broadcast: (message) => {
           for (const other of world.running)
             if (other !== this && message.type === "SUMMARY") other.watch.summary(id, message);
@@ -73,7 +68,7 @@ class World {
   readonly #differs: Difference;
 
   get running(): Member[] {
-    return this.members.filter(({ side, isOld }) => side !== "-" && !isOld);
+    return this.members.filter(({ side }) => side !== "-");
   }
 
   /** "!" for each member with the alarm. */
@@ -209,12 +204,6 @@ describe("the alarm STATE_SPLIT", () => {
     }
     expect(world.run(1).alarms.slice(0, 2)).toBe("..");
   });
-
-  it("is raised at rest if the other side runs an older release", () => {
-    const world = new World("aabb", "values");
-    for (const id of [2, 3]) world.member(id).isOld = true;
-    expect(world.run(30).alarms).toBe("!!..");
-  });
 });
 
 describe("early roots", () => {
@@ -231,12 +220,5 @@ describe("early roots", () => {
     while (paused.seconds < 960) paused.run(1, "writes").run(11);
     expect(lied.member(0).roots.length).toBeLessThanOrEqual(4);
     expect(paused.member(0).roots.length).toBeLessThanOrEqual(8);
-  });
-
-  it("are not asked of an older member unless a quorum rests at the instance", () => {
-    const world = new World("aa--", "values");
-    world.member(1).isOld = true;
-    for (const id of [2, 3]) world.member(id).executor.applied.instance = 0;
-    expect(world.run(60).member(1).roots).toEqual([]);
   });
 });

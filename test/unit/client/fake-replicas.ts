@@ -8,7 +8,7 @@ import { ADVICE } from "../../../client/requests/verdict.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
-import { readU32, Writer } from "../../../protocol/base/layout.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { LARGE_RESULT_BYTES } from "../../../protocol/base/limits.ts";
 import type { MacKey } from "../../../protocol/crypto/contract.ts";
@@ -30,18 +30,29 @@ import {
 import {
   authStatement,
   CLOSE_CODES,
+  type ClientFrame,
   decodeClientFrame,
   encodeCollectedReply,
   encodeHello,
   encodeReply,
+  encodeSealedAnswer,
   encodeWelcome,
   expiryReport,
   macOfReply,
   type ReplyBody,
   type ReplyFields,
   type ReplyStatus,
+  type SealedFrame,
 } from "../../../protocol/gateway/client-frames.ts";
 import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
+import {
+  encodeGrant,
+  encodePartAck,
+  encodeRequestState,
+  PartJoiner,
+} from "../../../protocol/gateway/large-requests.ts";
+import { openRequest } from "../../../protocol/gateway/sealed-request.ts";
+import { encodeHeads, HEADS_PATH } from "../../../protocol/governance/ballot-requests.ts";
 import { type Cluster, type ClusterFile, clusterOf } from "../../../protocol/membership/cluster.ts";
 import { type DecidedBatch, nextView, reconfigurationResult } from "../../../protocol/membership/next-view.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
@@ -59,6 +70,7 @@ import {
   requestStatement,
 } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type Member, positionOf, type View } from "../../../protocol/ordering/view.ts";
+import { readHandlers } from "../../../server/governance/reads.ts";
 import type { ServiceFactory } from "../../../server/service/contract.ts";
 import { Executor } from "../../../server/service/executor.ts";
 import { foundingOf } from "../../../server/service/executor-options.ts";
@@ -197,6 +209,7 @@ interface FakeConnection {
   keys: Uint8Array;
   /** The client has sent ASK_LEADER. */
   followsLeader: boolean;
+  joiner: PartJoiner;
 }
 
 export class FakeReplica {
@@ -261,17 +274,15 @@ export class FakeCluster implements Transport {
   readonly executed: Request[] = [];
   /** Takes unordered requests instead of the executor. Returns false for those that it does not know. */
   onUnordered: (unordered: Unordered) => boolean = () => false;
+  /** Further fields of a replica's `/status`. With null, it answers no sealed request. */
+  statusOf: (replica: FakeReplica) => object | null = () => ({ level: this.level, levelNewest: LEVEL_NEWEST });
   /** Called when a view is about to be installed. */
   onInstall: () => void = () => undefined;
   /** How far the agreed time is ahead of the client's. */
   aheadMs = 0;
-  /** Whether gateways send the agreed time. Those of the first release do not. */
+  /** Whether gateways send the agreed time. Without it, the client uses its own clock. */
   tellsTime = false;
-  /** HELLO says that the gateways can encrypt. The test must do that between them and the client. */
-  encrypts = false;
-  /** If true, the client treats its connections as unencrypted and checks the MAC of every reply. */
-  plain = false;
-  /** The regency that gateways report to clients. Null models a release without leader hints. */
+  /** The regency that gateways report to clients. With null, no replica collects replies. */
   regency: number | null = null;
   /** Stops executing; requests wait in order. */
   paused = false;
@@ -346,10 +357,6 @@ export class FakeCluster implements Transport {
   /** The level in force. */
   get level(): number {
     return this.#executor.level;
-  }
-
-  get clientsMustEncrypt(): boolean {
-    return this.#executor.governed.clientsMustEncrypt;
   }
 
   /** The newest view. */
@@ -455,9 +462,15 @@ export class FakeCluster implements Transport {
 
   #tellLeader({ events, replica }: FakeConnection): void {
     const regency = this.regency ?? 0;
-    const honest = { view: replica.view.id, regency, collects: this.leader === replica, direct: false, full: false };
+    const honest = {
+      view: replica.view.id,
+      regency,
+      collects: this.regency !== null && this.leader === replica,
+      direct: false,
+      full: false,
+    };
     const hint = { ...honest, ...replica.hint };
-    events.onFrame(encodeLeader(this.regency === null ? null : hint));
+    events.onFrame(encodeLeader(hint));
   }
 
   /** Requests that wait are lost, as if they had never arrived. */
@@ -478,16 +491,16 @@ export class FakeCluster implements Transport {
 
   open(member: Member, events: ChannelEvents): Channel {
     const replica = this.#listener(member);
-    const time = { timeMs: this.clock.wallMs() + this.aheadMs, encrypts: this.encrypts };
     const connection: FakeConnection = {
       replica,
       events,
-      nonce: this.tellsTime ? nonceAt(crypto, this.cluster.id, time) : crypto.random(32),
+      nonce: this.tellsTime ? nonceAt(crypto, this.cluster.id, this.clock.wallMs() + this.aheadMs) : crypto.random(32),
       open: true,
       client: null,
       session: 0,
       keys: EMPTY,
       followsLeader: false,
+      joiner: new PartJoiner(),
     };
     this.#connections.add(connection);
     this.openChannels++;
@@ -501,12 +514,8 @@ export class FakeCluster implements Transport {
         events.onFrame(encodeHello({ cluster, replica: id, view, nonce: connection.nonce }));
       }
     });
-    const encrypted = (): boolean => !this.plain;
     return {
       queuedBytes: 0,
-      get encrypted() {
-        return encrypted();
-      },
       send: (frame) => {
         const copy = Uint8Array.from(frame);
         this.clock.turnEnd(() => {
@@ -523,6 +532,56 @@ export class FakeCluster implements Transport {
     this.openChannels--;
     this.#connections.delete(connection);
     connection.events.onClosed(closed);
+  }
+
+  /** Grants every upload, reports no progress, and wants the body of every repeated request. */
+  #onOtherFrame(connection: FakeConnection, frame: ClientFrame): void {
+    const { replica, events } = connection;
+    if (frame.type === "ASK_ADDRESSES" && !replica.silentAboutLinks) events.onFrame(encodeAddresses(replica.addresses));
+    if (frame.type === "REPEAT" && frame.purpose === "repeat")
+      events.onFrame(encodeRequestState(frame.sequence, "missing"));
+    if (frame.type === "SEALED") this.#onSealed(connection, frame);
+    if (frame.type === "UPLOAD") {
+      connection.joiner = new PartJoiner();
+      events.onFrame(encodeGrant({ sequence: frame.sequence, open: true }));
+    }
+    if (frame.type !== "PART") return;
+    const joined = connection.joiner.add(frame);
+    events.onFrame(encodePartAck());
+    if (typeof joined !== "string") this.#onFrame(connection, joined);
+  }
+
+  /** Answers `/status` and the governance reads, and has no ballots. Trusts the keys of the connection. */
+  #onSealed(connection: FakeConnection, { id, message }: SealedFrame): void {
+    const { replica, events } = connection;
+    const opened = openRequest(
+      crypto,
+      { cluster: this.cluster.id, replica: replica.id, own: replica.identity },
+      message,
+    );
+    const status = this.statusOf(replica);
+    if (!opened || !status) {
+      this.#close(connection, { code: CLOSE_CODES.GOING_AWAY, reason: "" });
+      return;
+    }
+    const [path = ""] = opened.request.path.split("?");
+    const handlers = new Map(
+      readHandlers({ crypto, readable: () => this.#executor, nowMs: () => this.clock.wallMs() }),
+    );
+    handlers.set(HEADS_PATH, () => ({ status: 200, body: encodeHeads([]) }));
+    const read = handlers.get(path)?.({ body: opened.request.body, keys: publicKeysFrom(connection.keys) });
+    const at = {
+      view: replica.view.id,
+      regency: 0,
+      leader: 0,
+      decided: 0,
+      executed: 0,
+      revision: 0,
+      historyDigest: "",
+    };
+    const body = utf8(JSON.stringify({ replica: replica.id, cluster: this.file.clusterId, ...at, ...status }));
+    const answer = opened.seal(read ?? { status: path === "/status" ? 200 : 404, body });
+    events.onFrame(encodeSealedAnswer({ id, outcome: "answered", message: answer }));
   }
 
   #onFrame(connection: FakeConnection, bytes: Uint8Array): void {
@@ -548,10 +607,7 @@ export class FakeCluster implements Transport {
       return;
     }
     if (frame.type !== "AUTH" && frame.type !== "REQUEST") {
-      // Capabilities get the empty answer of an older gateway.
-      const answer =
-        frame.type === "ASK_ADDRESSES" ? encodeAddresses(replica.addresses) : encodeLinks(readU32(bytes, 1), []);
-      if (!replica.silentAboutLinks) connection.events.onFrame(answer);
+      this.#onOtherFrame(connection, frame);
       return;
     }
     if (frame.type === "AUTH") {
@@ -566,7 +622,7 @@ export class FakeCluster implements Transport {
       });
       const { nonce } = connection;
       const to = { cluster: this.cluster.id, replica: replica.id };
-      const statement = authStatement({ ...to, nonce, client, session, encrypted: this.encrypts });
+      const statement = authStatement({ ...to, nonce, client, session });
       if (crypto.mac(key, statement) !== frame.mac) {
         this.faults.push("AUTH");
         this.#close(connection, { code: CLOSE_CODES.UNAUTHENTICATED, reason: "UNAUTHENTICATED" });

@@ -5,6 +5,7 @@ import type { Clock } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { type ConnectionOptions, open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
 import type { Service } from "../../../server/service/contract.ts";
 import { crypto, FakeClock, FakeCluster } from "./fake-replicas.ts";
@@ -20,6 +21,7 @@ export interface Fixture {
 }
 
 interface FixtureOptions extends Partial<ConnectionOptions<string>> {
+  readonly level?: number;
   n?: number;
   f?: number;
   mode?: "bft" | "cft";
@@ -28,12 +30,21 @@ interface FixtureOptions extends Partial<ConnectionOptions<string>> {
 }
 
 export async function connected(options: FixtureOptions = {}): Promise<Fixture> {
-  const { n = 4, mode = "bft", prepare, f, service, ...rest } = options;
+  const {
+    n = 4,
+    mode = "bft",
+    prepare,
+    f,
+    service,
+    level = service ? FOUNDING_LEVEL : LEVEL_NEWEST,
+    ...rest
+  } = options;
   const clock = new FakeClock();
   const cluster = new FakeCluster({
     n,
     mode,
     clock,
+    level,
     ...(f === undefined ? {} : { f }),
     ...(service ? { service: () => service(clock) } : {}),
   });

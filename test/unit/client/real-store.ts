@@ -1,9 +1,9 @@
 /** A connected client on fake replicas that run the real key-value service at level 2. */
 
 import type { Clock } from "../../../client/base/ports.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
 import type { StoreHistory } from "../../../server/service/store/contract.ts";
-import { LEVEL_2 } from "../../support/levels.ts";
 import { FakeClock, FakeCluster } from "./fake-replicas.ts";
 import { serveWatches } from "./fake-watches.ts";
 import { awaitResult, opened } from "./fixture.ts";
@@ -18,7 +18,7 @@ class RaisedService extends RuledService {
   }
 }
 
-export function serviceCluster(clock: Clock, level = () => LEVEL_2 as number, policy: Record<string, string> = {}) {
+export function serviceCluster(clock: Clock, level = () => LEVEL_NEWEST, policy: Record<string, string> = {}) {
   const services: RaisedService[] = [];
   const service = (state: ServiceState) => {
     const raised = new RaisedService(state, level, policy);

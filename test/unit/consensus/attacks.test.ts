@@ -1,11 +1,10 @@
 /** One Byzantine member or client must not cause leader changes, unbounded work or unbounded memory use. */
-import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import { FutureMessages } from "../../../server/consensus/agreement/future-messages.ts";
-import { Announcer } from "../../../server/consensus/forwarding/announcer.ts";
 import { CLUSTER, CoreCluster, ENVELOPE, GENESIS, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../simulation/fast-crypto.ts";
 
@@ -59,19 +58,14 @@ describe("false suspicion of a correct leader", () => {
     expect(replica(cluster, 2).core.queue.pending, "requests that no leader can order are dropped").toBeLessThan(3);
   });
 
-  it.each([
-    ["its digest each time", true, Array(10).fill("ANNOUNCE")],
-    ["at most three FORWARDs if the member takes no digests", false, Array(3).fill("FORWARD")],
-  ])("a replica answers repeated FORWARDs of an executed request with %s", (_, takesDigests, expected) => {
-    const spy = vi.spyOn(Announcer.prototype, "takesDigests").mockReturnValue(takesDigests);
-    onTestFinished(() => spy.mockRestore());
+  it("a replica answers each repeated FORWARD of an executed request with its digest", () => {
     const cluster = new CoreCluster({ n: 4, seed: 2 });
     const request = cluster.request();
     cluster.settle(3);
     const message: Message = { type: "FORWARD", view: 0, regency: 0, request: request.bytes, envelope: ENVELOPE };
     cluster.links.clear();
     for (let time = 0; time < 10; time++) hear(cluster, 1, 2, message);
-    expect(cluster.links.get("1>2")?.map(({ type }) => type)).toEqual(expected);
+    expect(cluster.links.get("1>2")?.map(({ type }) => type)).toEqual(Array(10).fill("ANNOUNCE"));
   });
 
   it("a replica that is still catching up after a leader change does not suspect the new leader", () => {

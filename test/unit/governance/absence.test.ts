@@ -62,7 +62,6 @@ describe("warnings about a membership change while one replica is unavailable", 
     ["is down", DOWN],
     ["has a full disk", reporting({ state: "disk full", votes: false })],
     ["has lost its journal", reporting({ state: "catching up", votes: false, forgotten: true })],
-    ["has lost its journal, and runs 0.5.0", reporting({ state: "catching up", votes: false })],
     ["does not know that it has joined", reporting({ state: "following", votes: true })],
     ["is partitioned", reporting({ peers: [0, 1, 2].map((replica) => ({ replica, connected: false })) })],
   ])("say that setting f = 0 would block the next leader change if that replica %s", async (_, third) => {
@@ -188,7 +187,7 @@ test.each([
     host: "",
     adminPort: 0,
     problem: null,
-    status: statusOf(replica, { state }),
+    status: statusOf(replica, { state, forgotten: state === "forgotten" }),
   }));
   expect(`${explainStop(answers, { n: 4, f: 1, mode: "bft" })}`).toMatch(expected);
 });

@@ -31,7 +31,6 @@ function opening() {
     voters: { hindrance: () => null },
     metrics: { faultsOfReplicas: () => [] },
     observations: { list: () => [] },
-    plainClients: {},
     settings: {},
   };
   return { disk, host, health: new Health(parts as unknown as HealthParts) };

@@ -7,14 +7,11 @@ import { Voters } from "../../../server/health/voters.ts";
 import type { Links } from "../../../server/network/base/contract.ts";
 
 const GENESIS = 7;
-/** A member of an earlier release. */
-const OLD = 3;
 
 function watched() {
   const sent: [number, unknown][] = [];
   const links = {
-    connected: () => [1, 2, OLD],
-    knows: (peer: number, type: string) => peer === 1 || (peer === 2 && type === "HEALTH"),
+    connected: () => [1, 2],
     send: (peer: number, payload: Uint8Array) => sent.push([peer, decodeMessage(payload)]),
     flush: vi.fn(),
   } as unknown as Links;
@@ -45,7 +42,7 @@ function watched() {
   };
   const hear = (from: number, votes: boolean, genesis = GENESIS): void =>
     voters.receive(from, { type: "HEALTH", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, votes, genesis });
-  const voting = (): number[] => [1, 2, OLD, 4].filter((peer) => voters.votes(peer, links));
+  const voting = (): number[] => [1, 2, 4].filter((peer) => voters.votes(peer, links));
   return { voters, contact, links, state, replica, sent, pass, hear, voting };
 }
 
@@ -58,26 +55,28 @@ test("a replica is ready once it has told its peers that it votes, and tells the
     [1, health],
     [1, { type: "TIMING" }],
     [2, health],
+    [2, { type: "TIMING" }],
   ]);
   replica.space.diskFull = true;
   expect(pass(0.5)).toContain("disk full");
-  expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
+  expect(sent.findLast(([, message]) => "votes" in (message as object))).toMatchObject([2, { votes: false }]);
   state.forgotten = true;
   expect(pass(0)).toContain("lost its journal");
 });
 
-test("the readiness check counts a peer as voting while it keeps reporting so, and a peer of an older release while it is connected", () => {
+test("the readiness check counts a peer as voting while it keeps reporting so, and is connected", () => {
   const { voters, pass, hear, voting } = watched();
-  expect(voting()).toEqual([OLD]);
+  expect(voting()).toEqual([]);
   hear(1, true);
   hear(2, false);
-  expect(voting()).toEqual([1, OLD]);
+  hear(4, true);
+  expect(voting()).toEqual([1]);
   pass(4);
   voters.heard(1);
   pass(4);
-  expect(voting()).toEqual([1, OLD]);
+  expect(voting()).toEqual([1]);
   pass(2);
-  expect(voting()).toEqual([OLD]);
+  expect(voting()).toEqual([]);
 });
 
 test("a replica echoes a peer's latency probe (TIMING) immediately, and the echo of its own probe yields a round-trip time", () => {
@@ -86,7 +85,7 @@ test("a replica echoes a peer's latency probe (TIMING) immediately, and the echo
   const [, { nonce }] = sent[1] as [number, { nonce: number }];
   const most = { type: "TIMING", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, nonce: 2 ** 53 - 1 } as const;
   sent.length = 0;
-  for (const from of [1, 1, 2]) voters.receive(from, { ...most, echo: false });
+  for (const from of [1, 1]) voters.receive(from, { ...most, echo: false });
   voters.receive(1, { ...most, nonce, echo: true });
   expect(sent).toEqual([[1, { ...most, echo: true }]]);
   expect([1, 2].map((peer) => voters.roundTrips.milliseconds(peer))).toEqual([expect.any(Number), null]);
@@ -111,7 +110,7 @@ test("peers with a different cluster file do not count as voting, and f+1 of the
   const { voters, pass, hear, voting } = watched();
   hear(1, true, 2 ** 32 - 1);
   pass(1);
-  expect([voting(), voters.alarm]).toEqual([[OLD], null]);
+  expect([voting(), voters.alarm]).toEqual([[], null]);
   hear(2, true, 8);
   pass(1);
   expect(voters.alarm?.code).toBe("CLUSTER_MISMATCH");
@@ -136,12 +135,12 @@ test("a replica whose disk hangs does not count as voting, and tells its peers",
   const { replica, sent, pass } = watched();
   replica.space.diskStalled = true;
   expect(pass(0.5)).toBe("its disk is not responding");
-  expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
+  expect(sent.findLast(([, message]) => "votes" in (message as object))).toMatchObject([2, { votes: false }]);
 });
 
 test("a replica that is cut off does not count as voting, and tells its peers", () => {
   const { contact, sent, pass } = watched();
   contact.alarm = { code: "CUT_OFF", detail: "", sinceMs: 0 };
   expect(pass(0.5)).toBe("it is cut off from other members");
-  expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
+  expect(sent.findLast(([, message]) => "votes" in (message as object))).toMatchObject([2, { votes: false }]);
 });

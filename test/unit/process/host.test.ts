@@ -56,7 +56,6 @@ const noGateway: Gateway = {
   connectionOf: unexpectedCall,
   connections: 0,
   queuedBytes: 0,
-  requireEncryption: () => undefined,
   close: async () => undefined,
 };
 

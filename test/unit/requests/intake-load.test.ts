@@ -65,7 +65,6 @@ class Client extends NewConnection implements ClientConnection {
   readonly client = this.credentials.client;
   account = this.client;
   readonly session = 1;
-  readonly encrypted = true;
   readonly queuedBytes = 0;
   readonly together = null;
   readonly replies: Reply[] = [];

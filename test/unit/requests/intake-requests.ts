@@ -111,7 +111,6 @@ export class TestConnection extends NewConnection implements ClientConnection {
   readonly client: Digest;
   readonly account: Digest;
   readonly session = 1;
-  readonly encrypted = true;
   queuedBytes = 0;
   readonly together = null;
   readonly frames: Uint8Array[] = [];

@@ -137,11 +137,7 @@ describe("a replica's request intake", () => {
       const frames = connection.frames.splice(0).map(decodeGatewayFrame);
       return frames.map((frame) => ("status" in frame ? frame.status : "body" in frame && frame.body));
     };
-    expect(repeat(true)).toEqual(["missing"]);
-    intake.bodies.arrives({ type: "PROPOSE", bytes: 1 });
-    expect([repeat(true), repeat()]).toEqual([["expected"], ["missing"]]);
-    nowUs += 1_000_000;
-    expect(repeat(true)).toEqual(["missing"]);
+    expect([repeat(true), repeat()]).toEqual([["missing"], ["missing"]]);
     intake.receive(connection, sent.envelope, sent.request);
     expect(repeat()).toEqual(["unwanted"]);
     draining = true;
@@ -357,7 +353,6 @@ describe("a replica's request intake", () => {
       client: client.id,
       account: client.id,
       session: 1,
-      encrypted: true,
       queuedBytes: 0,
       together(send) {
         const before = connection.frames.length;

@@ -2,7 +2,6 @@
 
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../../../admin/members/measurements.ts";
 import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
-import { SINCE } from "../../../../protocol/base/levels.ts";
 import { hostPort } from "../../../../protocol/config/host-name.ts";
 import { partyOf } from "../../../../protocol/governance/names.ts";
 import type { Parties } from "../../api.ts";
@@ -45,16 +44,11 @@ function replicaTable({ parties, answers }: Observed): HTMLElement {
   return table("Parties", ["Party", "Replica", "Address", "Version", "Disk use"], rows);
 }
 
-function namesNote({ parties, answers }: Observed, command: CommandOf): Child[] {
+function namesNote({ parties }: Observed, command: CommandOf): Child[] {
   const own = "Each replica reports its own version and disk use.";
-  const levels = answers.flatMap(({ status }) => (status ? [status.level ?? 0] : []));
   const propose = parties.threshold > 1 ? " --propose" : "";
   const unnamed = parties.members.find(({ name }) => name === null);
   if (!unnamed) return [quiet(own)];
-  if (levels.length > 0 && levels.every((level) => level < SINCE.names)) {
-    const purpose = `Names need level ${SINCE.names}. When all replicas run this release, raise the level:`;
-    return [quiet(own), command(purpose, `view upgrade${propose}`)];
-  }
   if (!parties.knowsNames) return [quiet(`${own} Names appear when a quorum of replicas confirms them.`)];
   const purpose = `A replica without a name shows only the start of its key. To name replica ${unnamed.replica}:`;
   return [quiet(own), command(purpose, `name set ${unnamed.replica}=NAME${propose}`)];
@@ -62,8 +56,7 @@ function namesNote({ parties, answers }: Observed, command: CommandOf): Child[] 
 
 function roundTrips({ parties: { members }, answers }: Observed): Child[] {
   const trips = roundTripsIn(answers);
-  if (trips.length === 0)
-    return [quiet("None reported. A link is measured only while both replicas are running this release.")];
+  if (trips.length === 0) return [quiet("None reported. A link is measured only while both replicas are running.")];
   const nameOf = (member: (typeof members)[number]): Child => (member.name ? who(member) : `Replica ${member.replica}`);
   const cell = (from: number, to: number): HTMLElement => {
     const trip = trips.find((each) => each.from === from && each.to === to);

@@ -71,14 +71,12 @@ test("kv watch --stamps passes the writer and time to its command in environment
   expect(await kv("watch --prefix= --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
-test("kv get, history and watch work below protocol level 6, but show no change's writer or time", async () => {
-  const { kv, out } = await newCluster(LEVEL_5);
+test("kv get and history work below protocol level 6, but show no change's writer or time", async () => {
+  const { out } = await newCluster(LEVEL_5);
   expect(await out("get a -o json")).toBe(
     '{"key":"a","value":"1","createRevision":"1","modRevision":"1","version":1}\n',
   );
   expect(await out("history a --stamps")).toBe("1\t-\t-\tput\ta\t1\n");
-  const script = 'test -z "$KV_WRITER" && exit 42';
-  expect(await kv("watch --prefix= --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
 test("kv --stamps shows a deletion by lease expiry with a time but no writer, and an out-of-range time as a number", () => {

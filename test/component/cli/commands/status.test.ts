@@ -246,7 +246,7 @@ describe("kv status", () => {
   });
 
   test.each([
-    ["a lost disk", { state: "forgotten" }, "2 of 4 replicas vote"],
+    ["a lost disk", { state: "forgotten", forgotten: true }, "2 of 4 replicas vote"],
     ["a full disk", { state: "disk full" }, "2 of 4 replicas vote"],
     ["no leader", { state: "synchronizing", votes: false }, "2 of 4 replicas vote"],
     [

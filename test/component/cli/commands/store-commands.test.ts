@@ -5,24 +5,24 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Network } from "../../../../admin/members/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { Kv } from "../../../../client/kv/kv.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import type { Service, ServiceState } from "../../../../server/service/contract.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
-import { LEVEL_2 } from "../../../support/levels.ts";
 import { folderPerTest, kv as run, type testIo } from "../../../unit/cli/streams.ts";
 import { crypto, FakeCluster } from "../../../unit/client/fake-replicas.ts";
 import { serveWatches } from "../../../unit/client/fake-watches.ts";
 
 const folder = folderPerTest();
 
-/** The service at level 2. */
-class Level2Service extends KvService {
+/** The service at the newest level. */
+class NewestService extends KvService {
   onBatch: () => void = () => undefined;
 
   constructor(state: ServiceState) {
-    super(state, () => LEVEL_2);
+    super(state, () => LEVEL_NEWEST);
   }
 
   override endBatch(): void {
@@ -31,13 +31,13 @@ class Level2Service extends KvService {
   }
 }
 
-/** Runs commands on a new cluster: at level 2, or at level 0. */
-function commandsOn(level: 0 | 2) {
+/** Runs commands on a new cluster: at the newest level, or at level 0. */
+function commandsOn(level: number = LEVEL_NEWEST) {
   const clock = systemClock();
   if (level === 0) return commandsFor(new FakeCluster({ clock, n: 4 }));
-  const services: Level2Service[] = [];
+  const services: NewestService[] = [];
   const service = (state: ServiceState): Service => {
-    const raised = new Level2Service(state);
+    const raised = new NewestService(state);
     services.push(raised);
     return raised;
   };
@@ -86,7 +86,7 @@ test.each([
 
 describe("the CLI at protocol level 2", () => {
   test("kv get, range, count and history read past revisions, and kv compact discards them", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     for (const value of ["1", "2"]) await kv(["put", "a", value]);
     await kv(["put", "b", "3"]);
     expect(await kv(["get", "a", "--revision", "1"])).toEqual({ code: 0, out: "1\n", err: "" });
@@ -121,7 +121,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("kv delete --prefix deletes the matching keys, and exits with 1 if there are none", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     for (const key of ["a/1", "a/2", "b"]) await kv(["put", key, "x"]);
     expect((await kv(["delete", "--prefix", "YS8=", "--base64"])).out).toBe("deleted 2 revision 4\n");
     expect(await kv(["delete", "--prefix", "a/"])).toEqual({
@@ -133,7 +133,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("kv txn runs a transaction and reports by exit code whether its conditions held", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     const stdin = "if seat missing\nput seat Ada\nelse\nget seat";
     expect(await kv(["txn"], { stdin })).toEqual({ code: 0, out: "succeeded revision 1\nput\tseat\t1\n", err: "" });
     const second = await kv(["txn", "-o", "json"], { stdin });
@@ -149,7 +149,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("kv lease grants, renews, lists and revokes a lease, which deletes its keys", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     const { out: id } = await kv(["lease", "grant", "60", "-o", "raw"]);
     expect(id).toMatch(/^[0-9a-f]{16}$/);
     await kv(["put", "worker", "ready", "--lease", id]);
@@ -165,7 +165,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("kv lease keep runs until Ctrl-C and then exits with 0", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     const { out: id } = await kv(["lease", "grant", "3600", "-o", "raw"]);
     const renewed = vi.spyOn(Kv.prototype, "renewLease");
     const kept = kv(["lease", "keep", id]);
@@ -176,7 +176,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("kv lock runs a command under the lock and releases it afterwards", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     for (const code of [3, 0]) {
       const script = `test "$KV_FENCING_NUMBER" -gt 0 && test "$KV_CLUSTER" = "$1" && exit ${code}`;
       const argv = ["lock", "name", "--wait", "20s", "--", "sh", "-c", script, "sh", folder.in("cluster.json")];
@@ -186,7 +186,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("two kv lock commands on the same lock run one after the other", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     const script = `echo begin >>"$1"; sleep 0.05; echo end >>"$1"`;
     const argv = ["lock", "name", "--", "sh", "-c", script, "sh", folder.in("out")];
     const ran = await Promise.all([kv(argv, { env: process.env }), kv(argv, { env: process.env })]);
@@ -196,7 +196,7 @@ describe("the CLI at protocol level 2", () => {
 
   test("kv watch rejects -- without a command after it", async () => {
     for (const argv of [["--"], ["--prefix", "a/", "--"], ["key", "--"]]) {
-      expect(await commandsOn(2)(["watch", ...argv])).toEqual({
+      expect(await commandsOn()(["watch", ...argv])).toEqual({
         code: 2,
         out: "",
         err: "kv: the command to run is missing; put it after --\n",
@@ -205,7 +205,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("kv watch --count exits with 0 only if no signal has cut it short", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     await kv(["put", "a", "x"]);
     const listing = ["watch", "--initial", "--count", "0"];
     expect(await kv(listing)).toEqual({ code: 0, out: "1\tput\ta\tx\n1\tprogress\n", err: "" });
@@ -221,7 +221,7 @@ describe("the CLI at protocol level 2", () => {
   });
 
   test("kv watch runs its command once per change, in order, from the given revision", async () => {
-    const kv = commandsOn(2);
+    const kv = commandsOn();
     for (const argv of ["put a/1 x", "put b x", "put a/2 y", "delete a/1"]) await kv(argv.split(" "));
     // The command fails at the deletion, which ends the watch.
     const script = `echo "$KV_REVISION $KV_CHANGE $KV_KEY $(cat)" >>"$1"; test "$KV_CHANGE" = put`;

@@ -29,7 +29,7 @@ test("connections, batches, renewals, shared grants, caches and held locks run o
         note("send");
         channel.send(frame);
       };
-      return { queuedBytes: 0, encrypted: true, send, close: () => channel.close() };
+      return { queuedBytes: 0, send, close: () => channel.close() };
     },
   };
   const trace = { hasSubscribers: true, publish: ({ operation }: { operation: string }) => note(operation) };

@@ -5,7 +5,7 @@ import { request as httpRequest, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { buffer, text } from "node:stream/consumers";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { adminGet } from "../../../../admin/members/admin-port.ts";
 import { type Digest, sameBytes } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
@@ -145,7 +145,6 @@ describe("a replica's admin HTTP port", () => {
     async function openWith(rules: Partial<AdminAccessOptions>, remote?: string): Promise<void> {
       await admin.close();
       const access = new AdminAccess({
-        mustEncrypt: () => false,
         crypto: nodeCrypto,
         cluster,
         replica: 1,
@@ -183,9 +182,9 @@ describe("a replica's admin HTTP port", () => {
         bytesMax: 4_000_000,
       });
 
-    test("lets local requests read everything without a key", async () => {
+    test("lets local requests read status and metrics without a key", async () => {
       await openWith({});
-      for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(200);
+      for (const path of ["/status", "/metrics"]) expect((await get(path)).status).toBe(200);
     });
 
     /** `fetch` cannot set Host. */
@@ -273,29 +272,20 @@ describe("a replica's admin HTTP port", () => {
       expect(await asked("/status", null)).toMatchObject({ status: 403 });
     });
 
-    test("encrypts snapshots, and refuses plaintext after a downgrade or if encryption is required", async () => {
-      await openWith({ access: "all" }, "10.0.0.9");
+    test.each(["127.0.0.1", "10.0.0.9"])("sends a snapshot to %s only encrypted", async (remote) => {
+      await openWith({ access: "all" }, remote);
       const chunk = await asked("/snapshot/chunk?index=1", client, true);
       expect(chunk.problem === null && chunk.bytes.length).toBe(3_000_000);
-      expect((await get("/snapshot/chunk?index=1")).status).toBe(200);
-      expect((await get("/snapshot/chunk?index=1&unsealed")).status).toBe(403);
-      await openWith({ access: "all", mustEncrypt: () => true }, "10.0.0.9");
       expect((await get("/snapshot/chunk?index=1")).status).toBe(403);
-      expect(await asked("/snapshot/chunk?index=1", client, true)).toMatchObject({ problem: null });
     });
 
-    test("gets a signed plaintext snapshot request from the client if the replica is too old to encrypt", async () => {
+    test("gets no plaintext request from the client if it claims not to know encrypted ones", async () => {
       await admin.close();
-      const seen: string[] = [];
-      const snapshot: AdminRoutes["snapshot"] = async ({ query, authorization }) => {
-        seen.push(query);
-        return { status: authorization === "" ? 401 : 200, body: new Uint8Array(1) };
-      };
+      const snapshot = vi.fn();
       const routes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}), snapshot };
       admin = await openAdmin({ access: null, listen: { host: "127.0.0.1", port: 0 }, routes });
-      expect(await asked("/snapshot/chunk?index=1", client, true)).toMatchObject({ problem: null });
-      expect(await asked("/snapshot/offer", client, true)).toMatchObject({ problem: null });
-      expect(seen).toEqual(["index=1&unsealed", "unsealed"]);
+      expect(await asked("/snapshot/offer", client, true)).toMatchObject({ status: 404 });
+      expect(snapshot).not.toHaveBeenCalled();
     });
 
     test("rejects encrypted requests that are malformed, altered or meant for another replica", async () => {

@@ -51,8 +51,6 @@ class Server implements GatewayEvents {
   readonly closed: ClientConnection[] = [];
   readonly faults: { code: string; remote: string }[] = [];
   refused: Digest | null = null;
-  /** Clients that do not encrypt may connect. */
-  plain = true;
   administrator: Uint8Array | null = null;
   echo = false;
   chain: readonly Uint8Array[] = [];
@@ -77,10 +75,6 @@ class Server implements GatewayEvents {
 
   admit(client: Digest): boolean {
     return client !== this.refused;
-  }
-
-  admitPlain(): boolean {
-    return this.plain;
   }
 
   administers(signKey: Uint8Array): boolean {
@@ -113,11 +107,8 @@ class Server implements GatewayEvents {
   }
 }
 
-type Greeting = Hello & { readonly encrypted: boolean };
-
 /** A client that sends hand-made frames. */
 class Client {
-  readonly #encrypts: boolean;
   readonly socket: WebSocket;
   readonly frames: Buffer[] = [];
   /** The raw bytes received, as an eavesdropper sees them. */
@@ -133,7 +124,6 @@ class Client {
     this.socket = new WebSocket(url, { perMessageDeflate: true, ...(ca === null ? {} : { ca }) });
     this.sendRaw = this.socket.send.bind(this.socket);
     this.socket.on("message", (data: Buffer) => this.seen.push(Buffer.from(data)));
-    this.#encrypts = replica !== null;
     if (replica) this.#encrypt(replica);
     else this.socket.on("message", (data: Buffer) => this.frames.push(Buffer.from(data)));
     this.socket.on("close", (code, reason) => {
@@ -158,12 +148,11 @@ class Client {
       typeof data === "string" ? this.sendRaw(data as unknown as Uint8Array) : channel.send(data);
   }
 
-  /** `encrypted`: this client's AUTH begins the encryption. */
-  async hello(): Promise<Greeting> {
+  async hello(): Promise<Hello> {
     await until(() => this.frames.length > 0, "HELLO");
     const hello = decodeGatewayFrame(this.frames[0] as Buffer);
     if (isRejection(hello) || hello.type !== "HELLO") throw new Error("no HELLO");
-    return { ...hello, encrypted: this.#encrypts };
+    return hello;
   }
 
   async welcome(): Promise<void> {
@@ -180,7 +169,7 @@ class Client {
 function authFor(
   identity: Identity,
   replica: Identity,
-  hello: Greeting,
+  hello: Hello,
   session: number,
   change: Partial<Auth> = {},
 ): Uint8Array {
@@ -202,22 +191,17 @@ function together(connection: ClientConnection, send: () => void): void {
 }
 
 /**
- * `encrypted`: the clients encrypt; otherwise they act like those of the first release. `certificate`: the gateway's
+ * `certificate`: the gateway's
  * TLS certificate; clients then connect with TLS. `threaded`: the sockets run on a worker thread.
  */
 export function gatewayContract(
   implementation: "uws" | "ws",
-  {
-    encrypted = true,
-    certificate = null,
-    threaded = false,
-  }: { encrypted?: boolean; threaded?: boolean; certificate?: MadeCertificate | null } = {},
+  { certificate = null, threaded = false }: { threaded?: boolean; certificate?: MadeCertificate | null } = {},
 ): void {
   const setup = [
     implementation === "uws" ? "uWebSockets.js" : "ws library",
     ...(certificate ? ["TLS"] : []),
     ...(threaded ? ["worker thread"] : []),
-    encrypted ? "encrypted clients" : "plaintext clients",
   ];
   const ca = certificate?.cert ?? null;
   const overTls = certificate ? { tls: () => certificate } : {};
@@ -258,7 +242,7 @@ export function gatewayContract(
       return gateway;
     };
     const open = (path?: string): Client => {
-      const client = new Client(gateway.port, path, encrypted ? replica : null, ca);
+      const client = new Client(gateway.port, path, replica, ca);
       clients.push(client);
       return client;
     };
@@ -309,12 +293,12 @@ export function gatewayContract(
       expect(String(client.frames[2])).toBe("r");
     });
 
-    test(`${encrypted ? "hides payloads from" : "leaves payloads visible to"} an eavesdropper`, async () => {
+    test("hides payloads from an eavesdropper", async () => {
       server.echo = true;
       const client = await login(7);
       client.socket.send(request("secret"));
       await until(() => client.frames.length === 3, "reply");
-      expect(Buffer.concat(client.seen).includes("secret")).toBe(!encrypted);
+      expect(Buffer.concat(client.seen).includes("secret")).toBe(false);
     });
 
     const wrongFrames: [string, (frames: Uint8Array[]) => Uint8Array[]][] = [
@@ -328,114 +312,83 @@ export function gatewayContract(
       ["an out-of-order frame", ([a = new Uint8Array(), b, c]) => [a, c, b].flatMap((x) => x ?? [])],
       ["a plaintext frame", ([a = new Uint8Array()]) => [a, request("b")]],
     ];
-    if (encrypted)
-      test.each(wrongFrames.flatMap(([name, change]) => [1, 2_000].map((bytes) => [name, bytes, change] as const)))(
-        "discards %s and closes the connection (%i-byte requests)",
-        async (_name, bytes, change) => {
-          const client = await login(7);
-          // With its first answer, the gateway shows that it can open frames with AES-GCM.
-          client.socket.send(encodeFetchLinks(0));
-          await until(() => client.frames.length === 3, "answer");
-          const sealed: Uint8Array[] = [];
-          const { sendRaw } = client;
-          Object.assign(client, { sendRaw: (bytes: Uint8Array) => sealed.push(bytes) });
-          for (const text of ["a", "b", "c"]) client.socket.send(request(text.repeat(bytes)));
-          expect(sealed.map((frame) => frame[16])).toEqual(Array(3).fill(bytes > 1 ? GCM_MARK : 0));
-          for (const frame of change(sealed)) sendRaw(frame);
-          expect(await client.closed()).toBe(CLOSE_CODES.BAD_FRAME);
-          expect(server.codes()).toEqual(["FRAME_MAC"]);
-          expect(server.requests.map((one) => one.request)).toEqual(["a".repeat(bytes)]);
-        },
-      );
+    test.each(wrongFrames.flatMap(([name, change]) => [1, 2_000].map((bytes) => [name, bytes, change] as const)))(
+      "discards %s and closes the connection (%i-byte requests)",
+      async (_name, bytes, change) => {
+        const client = await login(7);
+        // With its first answer, the gateway shows that it can open frames with AES-GCM.
+        client.socket.send(encodeFetchLinks(0));
+        await until(() => client.frames.length === 3, "answer");
+        const sealed: Uint8Array[] = [];
+        const { sendRaw } = client;
+        Object.assign(client, { sendRaw: (bytes: Uint8Array) => sealed.push(bytes) });
+        for (const text of ["a", "b", "c"]) client.socket.send(request(text.repeat(bytes)));
+        expect(sealed.map((frame) => frame[16])).toEqual(Array(3).fill(bytes > 1 ? GCM_MARK : 0));
+        for (const frame of change(sealed)) sendRaw(frame);
+        expect(await client.closed()).toBe(CLOSE_CODES.BAD_FRAME);
+        expect(server.codes()).toEqual(["FRAME_MAC"]);
+        expect(server.requests.map((one) => one.request)).toEqual(["a".repeat(bytes)]);
+      },
+    );
 
-    if (encrypted)
-      test("rejects a handshake that is replayed, truncated or meant for another replica", async () => {
-        const recorded: Uint8Array[] = [];
-        const first = open();
-        const { sendRaw } = first;
-        const record = (bytes: Uint8Array) => {
-          recorded.push(bytes);
-          sendRaw(bytes);
-        };
-        Object.assign(first, { sendRaw: record });
-        first.socket.send(authFor(alice, replica, await first.hello(), 7));
-        await first.welcome();
-        const [handshake = new Uint8Array()] = recorded;
-        for (const bytes of [handshake, handshake.subarray(0, 20), handshake.subarray(0, 1)]) {
-          const other = open();
-          await other.hello();
-          other.sendRaw(bytes);
-          expect(await other.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
-        }
-        const misled = new Client(gateway.port, "/", newIdentity(nodeCrypto), ca);
-        clients.push(misled);
-        misled.socket.send(authFor(alice, replica, await misled.hello(), 8));
-        expect(await misled.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
-        expect(server.codes()).toEqual(Array(4).fill("FRAME_MAC"));
-        expect(gateway.connections).toBe(1);
-      });
-
-    if (encrypted)
-      test("rejects a plaintext client's AUTH that an attacker wraps in an encrypted handshake", async () => {
-        const client = open();
-        client.socket.send(authFor(alice, replica, { ...(await client.hello()), encrypted: false }, 1));
-        expect(await client.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
-      });
-
-    if (encrypted)
-      test("rejects a handshake that is repeated or mixed with plaintext frames", async () => {
-        const handshakeOf = async (client: Client, session: number): Promise<Uint8Array> => {
-          const sent: Uint8Array[] = [];
-          const { sendRaw } = client;
-          Object.assign(client, { sendRaw: (bytes: Uint8Array) => sent.push(bytes) });
-          client.socket.send(authFor(alice, replica, await client.hello(), session));
-          Object.assign(client, { sendRaw });
-          return sent[0] as Uint8Array;
-        };
-        const sequences: ((handshake: Uint8Array, auth: Uint8Array) => Uint8Array[])[] = [
-          (handshake) => [handshake, handshake],
-          (handshake, auth) => [handshake, auth],
-          (handshake, auth) => [auth, handshake],
-          (handshake) => [handshake, request("not encrypted")],
-          (handshake) => [request("too early"), handshake],
-        ];
-        for (const [index, sequence] of sequences.entries()) {
-          const client = open();
-          const handshake = await handshakeOf(client, 1 + index);
-          const auth = authFor(alice, replica, { ...(await client.hello()), encrypted: false }, 1 + index);
-          for (const bytes of sequence(handshake, auth)) client.sendRaw(bytes);
-          expect([CLOSE_CODES.BAD_FRAME, CLOSE_CODES.UNAUTHENTICATED]).toContain(await client.closed());
-        }
-        expect(server.requests).toEqual([]);
-        expect(gateway.connections).toBe(0);
-      });
-
-    test("refuses and disconnects only plaintext clients once encryption is required", async () => {
-      const [before, also] = [await login(1), await login(2)];
-      expect(gateway.connectionOf(aliceId, 1)?.encrypted).toBe(encrypted);
-      const stranger = open();
-      await stranger.hello();
-      server.plain = false;
-      gateway.requireEncryption();
-      const later = open();
-      later.socket.send(authFor(alice, replica, await later.hello(), 3));
-      if (encrypted) {
-        await later.welcome();
-        for (const client of [before, also, later]) client.socket.send(request("served"));
-        await until(() => server.requests.length === 3, "requests");
-        expect(server.faults).toEqual([]);
-        return;
+    test("rejects a handshake that is replayed, truncated or meant for another replica", async () => {
+      const recorded: Uint8Array[] = [];
+      const first = open();
+      const { sendRaw } = first;
+      const record = (bytes: Uint8Array) => {
+        recorded.push(bytes);
+        sendRaw(bytes);
+      };
+      Object.assign(first, { sendRaw: record });
+      first.socket.send(authFor(alice, replica, await first.hello(), 7));
+      await first.welcome();
+      const [handshake = new Uint8Array()] = recorded;
+      for (const bytes of [handshake, handshake.subarray(0, 20), handshake.subarray(0, 1)]) {
+        const other = open();
+        await other.hello();
+        other.sendRaw(bytes);
+        expect(await other.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
       }
-      for (const client of [before, also, later]) {
-        expect(await client.closed()).toBe(CLOSE_CODES.NOT_A_CLIENT);
-        expect(client.closeReason).toBe(PLAIN_REASON);
-      }
-      expect(server.codes()).toEqual(["PLAIN", "PLAIN", "PLAIN"]);
-      // An unauthenticated connection stays open: it may still turn out to encrypt.
+      const misled = new Client(gateway.port, "/", newIdentity(nodeCrypto), ca);
+      clients.push(misled);
+      misled.socket.send(authFor(alice, replica, await misled.hello(), 8));
+      expect(await misled.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
+      expect(server.codes()).toEqual(Array(4).fill("FRAME_MAC"));
       expect(gateway.connections).toBe(1);
-      server.plain = true;
-      stranger.socket.send(authFor(alice, replica, await stranger.hello(), 4));
-      await stranger.welcome();
+    });
+
+    test("rejects a handshake that is repeated or mixed with plaintext frames", async () => {
+      const handshakeOf = async (client: Client, session: number): Promise<Uint8Array> => {
+        const sent: Uint8Array[] = [];
+        const { sendRaw } = client;
+        Object.assign(client, { sendRaw: (bytes: Uint8Array) => sent.push(bytes) });
+        client.socket.send(authFor(alice, replica, await client.hello(), session));
+        Object.assign(client, { sendRaw });
+        return sent[0] as Uint8Array;
+      };
+      const sequences: ((handshake: Uint8Array, auth: Uint8Array) => Uint8Array[])[] = [
+        (handshake) => [handshake, handshake],
+        (handshake, auth) => [handshake, auth],
+        (handshake) => [handshake, request("not encrypted")],
+        (handshake) => [request("too early"), handshake],
+      ];
+      for (const [index, sequence] of sequences.entries()) {
+        const client = open();
+        const handshake = await handshakeOf(client, 1 + index);
+        const auth = authFor(alice, replica, await client.hello(), 1 + index);
+        for (const bytes of sequence(handshake, auth)) client.sendRaw(bytes);
+        expect([CLOSE_CODES.BAD_FRAME, CLOSE_CODES.UNAUTHENTICATED]).toContain(await client.closed());
+      }
+      expect(server.requests).toEqual([]);
+      expect(gateway.connections).toBe(0);
+    });
+
+    test("refuses a client that does not encrypt, and tells it why", async () => {
+      const client = open();
+      client.sendRaw(authFor(alice, replica, await client.hello(), 1));
+      client.sendRaw(request("not encrypted"));
+      expect([await client.closed(), client.closeReason]).toEqual([CLOSE_CODES.NOT_A_CLIENT, PLAIN_REASON]);
+      expect([server.codes(), server.requests, client.frames.length]).toEqual([["PLAIN"], [], 1]);
     });
 
     test("never negotiates WebSocket compression", async () => {
@@ -500,7 +453,7 @@ export function gatewayContract(
       expect(server.faults).toEqual([]);
     });
 
-    test.each<[string, (hello: Greeting) => Uint8Array, number, string]>([
+    test.each<[string, (hello: Hello) => Uint8Array, number, string]>([
       [
         "an AUTH whose MAC uses the wrong key",
         (hello) => authFor(alice, newIdentity(nodeCrypto), hello, 1),
@@ -606,15 +559,12 @@ export function gatewayContract(
       expect(hints(asksNot), "nothing before it asked").toEqual([server.hint]);
     });
 
-    test("records which clients have announced support for large watch responses", async () => {
-      const [accepts, acceptsNot] = [await login(1), await login(2)];
-      accepts.socket.send(encodeSignal("CAN_LARGE_ANSWERS"));
-      accepts.socket.send(request("first"));
-      await until(() => server.requests.length === 1, "the first request");
-      acceptsNot.socket.send(request("second"));
-      await until(() => server.requests.length === 2, "the second request");
-      expect(server.requests.map(({ connection }) => connection.acceptsLargeAnswers)).toEqual([true, false]);
-      expect(accepts.frames.length, "no answer").toBe(2);
+    test("does not answer a client's CAN_ signals, and has every capability", async () => {
+      const client = await login(1);
+      for (const name of ["CAN_LARGE_ANSWERS", "CAN_LARGE_VALUES", "ASK_CAPABILITIES"] as const)
+        client.socket.send(encodeSignal(name));
+      await until(() => client.frames.length > 2, "an answer");
+      expect(client.frames[2]?.toString("hex")).toBe("04ffffffef010000000107");
     });
 
     test("rate-limits only the connection that floods it with requests for membership change proofs", async () => {

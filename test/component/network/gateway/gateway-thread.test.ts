@@ -11,6 +11,7 @@ import { join } from "node:path";
 import type { Worker } from "node:worker_threads";
 import { describe, expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
+import { wsTransport } from "../../../../client/transports/transport-ws.ts";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { FrameCipher, payloadOf } from "../../../../protocol/crypto/frame-cipher.ts";
@@ -165,7 +166,7 @@ describe("a client gateway on a worker thread", () => {
     if (isRejection(hello) || hello.type !== "HELLO") throw new Error("the first frame is no HELLO");
     const mine = newIdentity(nodeCrypto);
     const key = sharedMacKey(nodeCrypto, { cluster, mine, theirs: replica, purpose: "connect" });
-    const statement = authStatement({ ...hello, client: clientIdOf(nodeCrypto, mine), session: 1, encrypted: false });
+    const statement = authStatement({ ...hello, client: clientIdOf(nodeCrypto, mine), session: 1 });
     return encodeAuth({
       keys: publicKeysBytes(mine),
       session: 1,
@@ -222,14 +223,17 @@ describe("a client gateway on a worker thread", () => {
       heard.push(Number(latin1(request)));
       from.send(Uint8Array.from(request));
     });
-    const { socket, greeting } = await dial(`ws://127.0.0.1:${gateway.port}/`);
-    socket.send(authFor(greeting));
-    await once(socket, "message");
-    const answers: number[] = [];
-    socket.on("message", (data) => answers.push(Number(String(data))));
+    const frames: Uint8Array[] = [];
+    const member = { ...replica, id: 0, host: "127.0.0.1", clientPort: gateway.port, peerPort: 1, adminPort: 1 };
+    const channel = wsTransport.open(member, { onFrame: (frame) => frames.push(frame), onClosed: () => undefined });
+    onTestFinished(() => channel.close());
+    await until(() => frames.length === 1, "HELLO");
+    channel.send(authFor(frames[0] as Uint8Array));
+    await until(() => frames.length === 2, "WELCOME");
     const numbers = Array.from({ length: total }, (_, index) => index);
-    for (const number of numbers) socket.send(encodeRequestFrame(Buffer.from("e"), Buffer.from(String(number))));
-    await until(() => answers.length === total && connection?.queuedBytes === 0, "all answers");
+    for (const number of numbers) channel.send(encodeRequestFrame(Buffer.from("e"), Buffer.from(String(number))));
+    await until(() => frames.length === 2 + total && connection?.queuedBytes === 0, "all answers");
+    const answers = frames.slice(2).map((frame) => Number(latin1(frame)));
     expect([heard, answers]).toEqual([numbers, numbers]);
     expect(most).toBeLessThanOrEqual(WAITING_RECORDS_MAX);
   });

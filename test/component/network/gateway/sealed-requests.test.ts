@@ -39,7 +39,6 @@ function answering(toldMs = () => Date.now()) {
   const seen = { signers: [] as string[], invitations: [] as string[], known: [client, administrator] };
   const options: Answering = {
     access: new AdminAccess({
-      mustEncrypt: () => false,
       crypto,
       cluster,
       replica: 3,
@@ -66,7 +65,7 @@ function answering(toldMs = () => Date.now()) {
   return { seen, options };
 }
 
-async function started(more: Partial<GatewayOptions> & { released?: boolean; aheadMs?: number } = {}) {
+async function started(more: Partial<GatewayOptions> & { aheadMs?: number } = {}) {
   const timeMs = (): number => Date.now() + (more.aheadMs ?? 0);
   const { seen, options } = answering(timeMs);
   const faults: string[] = [];
@@ -85,7 +84,7 @@ async function started(more: Partial<GatewayOptions> & { released?: boolean; ahe
       onRequest: () => undefined,
       onClosed: () => undefined,
       onFault: ({ code }) => faults.push(code),
-      ...(more.released ? {} : { sealed: (message: Uint8Array) => answerAtClientPort(options, message) }),
+      sealed: (message) => answerAtClientPort(options, message),
     },
     ...more,
   });
@@ -211,12 +210,6 @@ describe("authorization of encrypted admin requests on the client port", () => {
 
 describe("the client for encrypted admin requests", () => {
   const STATUS = { path: "/status", ...LIMITS };
-
-  test("fails as unsupported, without sending the request, if the replica's release is too old", async () => {
-    const { member, faults } = await started({ released: true });
-    expect(await requestsOf(client).ask(member, STATUS)).toMatchObject({ cause: "unsupported" });
-    expect(faults).toEqual([]);
-  });
 
   test("gives distinct errors for a closed port, a wrong replica, a bad key and an oversized message", async () => {
     const { member } = await started();

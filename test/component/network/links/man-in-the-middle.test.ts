@@ -86,17 +86,12 @@ async function betweenLinks(target: number, changes: Changes) {
 }
 
 describe("a man in the middle between two replicas", () => {
-  test.each<[string, Changes, boolean]>([
-    ["only forwards the traffic", { dialler: false, listener: false }, false],
-    ["strips encryption support from the connecting replica's HELLO", { dialler: true, listener: false }, false],
-    ["strips encryption support from the listening replica's HELLO", { dialler: false, listener: true }, false],
-    ["strips encryption support from both HELLOs", { dialler: true, listener: true }, false],
-    [
-      "strips encryption support from both HELLOs while encryption is required",
-      { dialler: true, listener: true },
-      true,
-    ],
-  ])("sees no plaintext if it %s", async (_name, changes, required) => {
+  test.each<[string, Changes]>([
+    ["only forwards the traffic", { dialler: false, listener: false }],
+    ["strips encryption support from the connecting replica's HELLO", { dialler: true, listener: false }],
+    ["strips encryption support from the listening replica's HELLO", { dialler: false, listener: true }],
+    ["strips encryption support from both HELLOs", { dialler: true, listener: true }],
+  ])("sees no plaintext if it %s", async (_name, changes) => {
     const harness = new TcpHarness([0, 1]);
     onTestFinished(() => harness.stop());
     const [dialler, listener] = [new Recorder(), new Recorder()];
@@ -104,7 +99,6 @@ describe("a man in the middle between two replicas", () => {
     const middle = await betweenLinks(harness.member(1).peerPort, changes);
     const members = harness.members.map((one) => (one.id === 1 ? { ...one, peerPort: middle.port } : one));
     const dials = await harness.start(0, dialler, { members });
-    if (required) for (const links of [dials, dialled]) links.requireEncryption();
     const attacked = changes.dialler || changes.listener;
     if (attacked) await until(() => dialler.faults.length + listener.faults.length >= 6, "several attempts");
     else await until(() => dials.connected().length + dialled.connected().length === 2, "linked");
@@ -116,7 +110,7 @@ describe("a man in the middle between two replicas", () => {
     expect([...dialler.events, ...listener.events]).toEqual(attacked ? [] : ["+1", "+0"]);
     expect(Buffer.concat(middle.seen).includes("secret")).toBe(false);
     const codes = new Set([...dialler.codes(), ...listener.codes()]);
-    expect([...codes]).toEqual(attacked ? [required ? expect.stringMatching(/^LINK_(PLAIN|MAC)$/) : "LINK_MAC"] : []);
+    expect([...codes]).toEqual(attacked ? ["LINK_TOO_OLD"] : []);
   });
 });
 
@@ -263,7 +257,6 @@ describe("a man in the middle on a client's first connection to a replica", () =
     expect([ready, send()]).toEqual([succeeds, succeeds]);
     if (succeeds) await until(() => requests.length > 0, "the request");
     expect(requests).toEqual(succeeds ? ["secret"] : []);
-    expect(connection.encrypted).toBe(succeeds);
     expect(Buffer.concat(middle.seen).includes("secret")).toBe(false);
   });
 });

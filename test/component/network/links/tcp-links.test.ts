@@ -5,7 +5,6 @@ import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import type { Progress } from "../../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../../protocol/ordering/view.ts";
 import type { Links } from "../../../../server/network/base/contract.ts";
 import { FrameSplitter, framed, packMessages } from "../../../../server/network/links/frames.ts";
@@ -22,31 +21,12 @@ import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
 
 linksContract("TCP", async (ids) => new TcpHarness(ids));
 
-test("a TCP link reports receive progress on a large frame from a peer that does not fragment messages", async () => {
-  const harness = new TcpHarness([0, 1]);
-  const types = new Set<Progress["type"]>();
-  try {
-    const onProgress = (_: number, { type }: Progress): void => void types.add(type);
-    await harness.start(1, Object.assign(new Recorder(), { onProgress }));
-    const old = await harness.start(0, new Recorder(), { nonce: () => nodeCrypto.random(32) });
-    await until(() => old.connected().length > 0, "a link");
-    old.send(1, new Uint8Array(1_000_000));
-    old.flush();
-    await until(() => types.size > 0, "progress");
-    expect([...types]).toEqual([null]);
-  } finally {
-    for (const links of harness.opened) await links.close();
-  }
-});
-
 const VICTIM = 2;
 const LIAR = 1;
 const HONEST = 0;
 
-describe.each<[string, () => Uint8Array]>([
-  ["the first, unencrypted release", () => nodeCrypto.random(32)],
-  ["this release", () => nonceOf(nodeCrypto, VOCABULARY)],
-])("TCP links between replicas (peer on %s)", (release, nonce) => {
+describe("TCP links between replicas", () => {
+  const nonce = () => nonceOf(nodeCrypto, VOCABULARY);
   let harness: TcpHarness;
   let victim: Links;
   let honest: Links;
@@ -107,7 +87,7 @@ describe.each<[string, () => Uint8Array]>([
     const member = harness.member(VICTIM);
     const secret = peerSecret(nodeCrypto, { cluster, identity, member });
     const { boxSecret, boxKey } = identity;
-    const open = { secretOf: () => secret, refuses: () => false, mustEncrypt: () => false, nonce };
+    const open = { secretOf: () => secret, refuses: () => false, nonce };
     return { crypto: nodeCrypto, cluster, self: from, boxSecret, boxKey, ...open };
   }
 
@@ -169,8 +149,8 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  // HELLO and PROOF. Replicas that encrypt also send a Noise message.
-  const messages = release === "this release" ? [0, 1, 2] : [0, 1];
+  // HELLO, PROOF and a Noise message.
+  const messages = [0, 1, 2];
   const ORDINALS = ["first", "second", "third"];
   const ALTERATIONS = {
     changed: "has a flipped bit",
@@ -205,7 +185,7 @@ describe.each<[string, () => Uint8Array]>([
     const { closed } = await dialAs({}, alter);
     await until(closed, "closed");
     await until(() => seen.faults.length > 0, "a fault");
-    expect(["LINK_HANDSHAKE", "LINK_MAC", "LINK_LENGTH", "LINK_COUNTER"]).toContain(seen.codes()[0]);
+    expect(["LINK_HANDSHAKE", "LINK_TOO_OLD", "LINK_MAC", "LINK_LENGTH", "LINK_COUNTER"]).toContain(seen.codes()[0]);
     expect(seen.textsFrom(LIAR)).toEqual([]);
     expect(victim.connected()).toEqual([HONEST]);
     await healthy();
@@ -318,9 +298,7 @@ describe.each<[string, () => Uint8Array]>([
   )("drop and report an authenticated peer that sends %s (%i-byte messages)", async (_name, bytes, change, code) => {
     const { socket, closed, cipher } = await authenticated();
     const frames = ["a", "b", "c"].flatMap((text) => packMessages(cipher, [Buffer.alloc(bytes, text)]));
-    expect(frames.map((frame) => frame[20])).toEqual(
-      Array(3).fill(bytes > 1 && release === "this release" ? GCM_MARK : 0),
-    );
+    expect(frames.map((frame) => frame[20])).toEqual(Array(3).fill(bytes > 1 ? GCM_MARK : 0));
     socket.write(Buffer.concat(change(frames)));
     await until(closed, "closed");
     await faultsAre(code);
@@ -418,7 +396,7 @@ describe.each<[string, () => Uint8Array]>([
     servers.push(proxy.server);
     const members = harness.members.map((one) => (one.id === VICTIM ? { ...one, peerPort: proxy.port } : one));
     const liarSeen = new Recorder();
-    const liar = await harness.start(LIAR, liarSeen, { members, nonce });
+    const liar = await harness.start(LIAR, liarSeen, { members });
     // Wait for the victim's side too, so that the last handshake message is not in the recording.
     await until(() => seen.count(`+${LIAR}`) === 1 && liar.connected().includes(VICTIM), "linked through the proxy");
     proxy.recording = [];
@@ -438,11 +416,11 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test(`${release === "this release" ? "hide messages from" : "expose messages to"} an eavesdropper`, async () => {
+  test("hide messages from an eavesdropper", async () => {
     const proxy = await startProxy(harness.member(VICTIM).peerPort);
     servers.push(proxy.server);
     const members = harness.members.map((one) => (one.id === VICTIM ? { ...one, peerPort: proxy.port } : one));
-    const sender = await harness.start(LIAR, new Recorder(), { members, nonce });
+    const sender = await harness.start(LIAR, new Recorder(), { members });
     await until(() => seen.count(`+${LIAR}`) === 1 && sender.connected().includes(VICTIM), "linked through the proxy");
     const large = Buffer.alloc(40_000, "large secret ");
     for (const message of [Buffer.from("small secret"), large, Buffer.from("last secret")])
@@ -450,11 +428,8 @@ describe.each<[string, () => Uint8Array]>([
     sender.flush();
     await until(() => seen.textsFrom(LIAR).length === 3, "messages");
     expect(seen.textsFrom(LIAR)).toEqual(["small secret", large.toString("latin1", 0, 64), "last secret"]);
-    expect(Buffer.concat(proxy.recording).includes("secret")).toBe(release !== "this release");
+    expect(Buffer.concat(proxy.recording).includes("secret")).toBe(false);
   });
-
-  // The remaining tests do not depend on the peer's release, so they run once.
-  if (release !== "this release") return;
 
   test.each<[string, Buffer]>([
     ["an HTTP request", Buffer.from("GET / HTTP/1.1\r\n\r\n")],

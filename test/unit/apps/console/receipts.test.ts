@@ -33,10 +33,9 @@ test.each([
   await expect(receiptOf(connection(), { type, key, revision, next })).rejects.toThrow("has no receipt");
 });
 
-test("the console explains that receipts are unavailable in crash mode or below protocol level 6", async () => {
-  expect(await whyNoReceipts(connection())).toBeNull();
-  expect(await whyNoReceipts(connection({ level: 5 }))).toContain("need level 6");
-  expect(await whyNoReceipts(connection({ mode: "cft" }))).toContain("crash mode");
+test("the console explains that receipts are unavailable in crash mode", () => {
+  expect(whyNoReceipts(connection())).toBeNull();
+  expect(whyNoReceipts(connection({ mode: "cft" }))).toContain("crash mode");
 });
 
 test("the console sanitizes a receipt's file name, so that a key cannot inject a path, hidden file or extension", () => {

@@ -109,7 +109,7 @@ describe("etcd Put", () => {
     ["a lease together with ignore_lease", { ignore_lease: true, lease: 5 }, "etcdserver: lease is provided"],
     ["ignore_value for an absent key", { ignore_value: true, value: "" }, "etcdserver: key not found"],
     ["an unknown lease", { lease: 5 }, "etcdserver: requested lease not found"],
-    ["an oversized value", { value: base64("x".repeat(2 ** 20 + 1)) }, "etcdserver: request is too large"],
+    ["an oversized value", { value: base64("x".repeat(1.5 * 2 ** 20 + 1)) }, "etcdserver: request is too large"],
     ["an oversized key", { key: base64("x".repeat(5_000)) }, "etcdserver: request is too large"],
   ])("rejects %s with etcd's error message", async (_, wrong, message) => {
     const apiServer = await startApiServer();

@@ -10,7 +10,6 @@ import { as, Store } from "../../../../apps/etcd/store.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
-import { LEVEL_6 } from "../../../support/levels.ts";
 import { awaitResult, opened } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { clientOf } from "../../service/rules/direct-client.ts";
@@ -61,7 +60,7 @@ test("the etcd Lock service gives a lock to the next client when it is released"
 });
 
 test("the etcd Lock service does not give a revoked lease's former owner the lock of a new lease with the same id", async () => {
-  const service = await connectedToService(() => LEVEL_6);
+  const service = await connectedToService(() => LEVEL_NEWEST);
   const kv = await awaitResult(service.clock, opened(service.cluster, service.clock));
   const [former, owner] = [await startApiServer([], service), await startApiServer([], { ...service, kv })];
   const lock = (apiServer: ApiServer) => apiServer.call("v3lockpb.Lock/Lock", { name: base64("l"), lease: 16 });

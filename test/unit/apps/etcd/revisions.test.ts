@@ -2,8 +2,6 @@
 
 import { expect, test, vi } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
-import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
-import { LEVEL_2, LEVEL_4 } from "../../../support/levels.ts";
 import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";
@@ -12,8 +10,8 @@ const ALL = { key: base64("\0"), range_end: base64("\0") };
 const KV = "etcdserverpb.KV";
 
 /** Two API servers of one cluster, and a client of the SDK. */
-async function started(level: number = LEVEL_4) {
-  const service = await connectedToService(() => level);
+async function started() {
+  const service = await connectedToService();
   const [one, other] = [await startApiServer([], service), await startApiServer([], service)];
   const { clock, kv } = service;
   const put = async (key: string, value = "") => Number((await awaitResult(clock, kv.put(key, value))).revision);
@@ -38,21 +36,16 @@ async function watched(apiServer: ApiServer, start_revision: number) {
   return { events, compacted: stream.answers.at(-1).compact_revision, created: stream.answers[0].header.revision };
 }
 
-test.for([
-  [LEVEL_4, 1],
-  [LEVEL_2, 2],
-] as const)(
-  "the etcd API starts an empty cluster of protocol level %i at revision %i, without a watch event for it",
-  async ([level, first]) => {
-    const { one, other, clock, put } = await started(level);
-    for (const { store } of [one, other]) await awaitResult(clock, store.compaction.firstRevision());
-    expect(await one.call(`${KV}/Range`, { ...ALL, revision: 1, count_only: true })).toMatchObject({
-      header: { revision: first },
-    });
-    expect(await put("a")).toBe(first + 1);
-    expect((await watched(one, 1)).events).toEqual([`a@${first + 1}`]);
-  },
-);
+test("the etcd API starts an empty cluster at revision 1, without a watch event for it", async () => {
+  const first = 1;
+  const { one, other, clock, put } = await started();
+  for (const { store } of [one, other]) await awaitResult(clock, store.compaction.firstRevision());
+  expect(await one.call(`${KV}/Range`, { ...ALL, revision: 1, count_only: true })).toMatchObject({
+    header: { revision: first },
+  });
+  expect(await put("a")).toBe(first + 1);
+  expect((await watched(one, 1)).events).toEqual([`a@${first + 1}`]);
+});
 
 test("after an etcd Compact, the compaction revision stays readable and watchable through every etcd API server", async () => {
   const { one, other, put, age } = await started();
@@ -74,7 +67,7 @@ test("after an etcd Compact, the compaction revision stays readable and watchabl
 });
 
 test("a Compact through one etcd API server immediately applies to all reads through another", async () => {
-  const { one, put, startOther } = await started(LEVEL_NEWEST);
+  const { one, put, startOther } = await started();
   for (const key of ["a", "b", "c", "d"]) await put(key);
   await one.call(`${KV}/Compact`, { revision: 2 });
   await one.call(`${KV}/Compact`, { revision: 3 });
@@ -218,7 +211,7 @@ test("an etcd DeleteRange does not look refused if only its first step was execu
 test.for(["request_put", "request_range"])(
   "a transaction with a %s fails for a compacted revision only if that branch runs",
   async (operation) => {
-    const { one, put } = await started(LEVEL_NEWEST);
+    const { one, put } = await started();
     const [old, newest] = [await put("a"), await put("a")];
     await one.call(`${KV}/Compact`, { revision: newest });
     const step = { [operation]: { key: base64("b") } };

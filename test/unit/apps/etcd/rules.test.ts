@@ -1,7 +1,6 @@
 /** etcd's clients in a cluster with rules and a default quota. */
 import { expect, test, vi } from "vitest";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
-import { SINCE } from "../../../../protocol/base/levels.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { base64, startApiServer } from "./fixture.ts";
 
@@ -9,7 +8,7 @@ const DENIED = "etcdserver: permission denied";
 const NO_SPACE = "etcdserver: mvcc: database space exceeded";
 
 async function started() {
-  const service = await connectedToService(() => SINCE.rules, { "rule/log/": "append", "quota/*": "100000" });
+  const service = await connectedToService(undefined, { "rule/log/": "append", "quota/*": "100000" });
   const api = await startApiServer([], service);
   const put = (key: string, value = "v") =>
     api.call("etcdserverpb.KV/Put", { key: base64(key), value: base64(value) }).then(

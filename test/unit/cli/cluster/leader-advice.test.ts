@@ -48,7 +48,6 @@ test("kv status shows the estimated put latency per leader and suggests kv leade
   ]);
   expect(statusTable({ ...cluster, needsProposals: true })).toContain("kv leader move 1 --propose\n");
   expect(statusTable(cluster, { wide: true })).toContain("with each leader: replica 1 9.3 ms, replica 2 9.3 ms");
-  expect(statusTable(clusterOf(FOUR, FAR, () => ({ level: 5 })))).toContain("(after kv view upgrade): kv leader");
   expect(statusTable(clusterOf(FOUR, FAR, () => ({ leader: 1 })))).toMatch(/9\.3 ms\); it is already the leader\n$/);
   expect(JSON.parse(statusJson(cluster)).leaderAdvice).toEqual(leaderAdvice(cluster));
 });

@@ -2,12 +2,10 @@
 import { expect, test } from "vitest";
 import { askerOf } from "../../../../admin/members/admin-port.ts";
 import { askMember } from "../../../../admin/members/member-ports.ts";
-import type { ChannelEvents, Transport } from "../../../../client/base/ports.ts";
-import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
+import { type ChannelEvents, type Transport, UNENCRYPTED } from "../../../../client/base/ports.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { encodeCapabilities } from "../../../../protocol/gateway/capabilities.ts";
-import { CLOSE_CODES, encodeHello } from "../../../../protocol/gateway/client-frames.ts";
+import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 
 const asker = askerOf("09".repeat(32), newIdentity(nodeCrypto));
 const { signKey, boxKey } = newIdentity(nodeCrypto);
@@ -17,11 +15,7 @@ const CLIENT_PORTS = {
   closed: (events: ChannelEvents) => events.onClosed({ code: 0, reason: "connect ECONNREFUSED 127.0.0.1:7010" }),
   silent: () => undefined,
   refusing: (events: ChannelEvents) => events.onClosed({ code: CLOSE_CODES.NOT_A_CLIENT, reason: "\x1b[2J" }),
-  old(events: ChannelEvents) {
-    const cluster = latin1(new Uint8Array(32).fill(9)) as Digest;
-    events.onFrame(encodeHello({ cluster, replica: 1, view: 0, nonce: new Uint8Array(32) }));
-    events.onFrame(encodeCapabilities({ sealedRequests: false, largeRequests: false, uploadGrants: false }));
-  },
+  old: (events: ChannelEvents) => events.onClosed(UNENCRYPTED),
 };
 const ADMIN_PORTS = {
   open: async () => new Response("report"),
@@ -44,7 +38,7 @@ test.each([
   ["is closed", "closed"],
   ["is silent", "silent"],
   ["rejects the client's key", "refusing"],
-  ["belongs to an older release", "old"],
+  ["cannot encrypt", "old"],
 ] as const)(
   "kv's status query falls back to a replica's admin port before the timeout if its client port %s",
   async (_, client) => {
@@ -56,7 +50,7 @@ test.each([
 test.each([
   ["is closed too", "closed", { problem: "not running", tried: "client port 7010: closed; admin port 7012: closed" }],
   ["rejects the client's key", "refusing", { problem: "does not know this key", status: 403 }],
-  ["belongs to an older release", "old", { problem: "runs an older release, and its admin port is closed" }],
+  ["cannot encrypt", "old", { problem: UNENCRYPTED.reason }],
 ] as const)(
   "kv's status query reports the cause if a replica's admin port is closed and its client port %s",
   async (_, client, expected) => {
@@ -69,12 +63,6 @@ test("kv's status query reports a replica's unresponsive client port once the ti
     problem: "no answer in time",
     tried: "client port 7010: no answer in time; admin port 7012: closed",
   });
-});
-
-test("kv's status query remembers that a replica runs an older release, and stops trying its client port each time", async () => {
-  const { opened, options } = networkWith("old", "open");
-  for (let count = 0; count < 3; count++) await askMember(member, "/status", options);
-  expect(opened.length).toBeLessThan(3);
 });
 
 test("kv's status query without a client key tries a replica's client port only if its admin port is closed", async () => {

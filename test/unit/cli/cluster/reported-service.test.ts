@@ -11,9 +11,7 @@ test.for<[string, string | null, (object | null)[]]>([
   ["one false claim of another service", "store", [OTHER, STORE, STORE, null]],
   ["a single report", null, [STORE, null, null, null]],
   ["a wrapped store", "other", Array(4).fill({ ...OTHER, history: {} })],
-  ["an older release that has a history", "store", Array(4).fill({ level: 2, history: {} })],
-  ["an older release that has no history", "other", Array(4).fill({ level: 2, history: null })],
-  ["an older release below level 2", null, Array(4).fill({ level: 1, history: null })],
+  ["reports without a service", null, Array(4).fill({ level: 1, history: null })],
 ])("with %s, the cluster's service is %s", ([, service, statuses]) => {
   const reports = statuses.map((status) => ({ status: status as ReportedStatus | null }));
   expect(identifyService({ f: 1, mode: "bft" }, reports)).toBe(service);
@@ -24,7 +22,7 @@ const HUNG = new Promise<null>(() => undefined);
 test.for<[string, boolean, (object | null)[]]>([
   ["the store and a hung member", true, [HUNG, OTHER, STORE, STORE]],
   ["another service and a hung member", false, [HUNG, STORE, OTHER, OTHER]],
-  ["an older release below level 2", false, Array(4).fill({ state: "voting", level: 1, history: null })],
+  ["reports without a service", false, Array(4).fill({ state: "voting", level: 1, history: null })],
   ["a single report", true, [{ ...OTHER, state: "voting" }, null, null, null]],
 ])("with %s, kv client revoke asks for the party's clients: %s", async ([, asks, statuses]) => {
   const asked = statuses.map(async (status) => status as ReportedStatus | null);

@@ -2,14 +2,14 @@
 import { writeFileSync } from "node:fs";
 import { onTestFinished } from "vitest";
 import { systemClock } from "../../../../client/base/clock.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
-import { LEVEL_6 } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { RuledService } from "../../client/ruled-service.ts";
 import { kv as run, temporaryFolder } from "../streams.ts";
 
-export function newCluster(level: number = LEVEL_6, policy: Record<string, string> = {}) {
+export function newCluster(level: number = LEVEL_NEWEST, policy: Record<string, string> = {}) {
   const folder = temporaryFolder();
   onTestFinished(folder.remove);
   const transport = new FakeCluster({

@@ -42,21 +42,16 @@ test("kv import skips exported keys with a lease unless --leased-keys permanent 
 });
 
 test.each([
-  ["imports them at protocol level 6", { level: 6, policy: {}, said: "found", imported: 4 }],
-  [
-    "imports them at protocol level 7 if the cluster has no write rules",
-    { level: 7, policy: {}, said: "found", imported: 4 },
-  ],
-  [
-    "skips them at protocol level 7 if the cluster has a write rule",
-    { level: 7, policy: { "rule/log/": "append" }, said: "skipped", imported: 1 },
-  ],
+  ["imports them if the cluster has no write rules", { policy: {}, said: "found", imported: 4 }],
+  ["skips them if the cluster has a write rule", { policy: { "rule/log/": "append" }, said: "skipped", imported: 1 }],
 ])(
   "kv import warns about reserved keys (.quorate/rule/ and the like) and %s",
-  async (_, { level, policy, said, imported }) => {
+  async (_, { policy, said, imported }) => {
     const keys = [".quorate/rule/a", ".quorate/quota/*", ".quorate/offer/a", ".quorate/other"];
     const lines = keys.map((key) => JSON.stringify({ key, value: "1" })).join("\n");
-    expect(await newCluster(level, policy as Record<string, string>).kv("import - -o json", lines)).toMatchObject({
+    expect(
+      await newCluster(LEVEL_NEWEST, policy as Record<string, string>).kv("import - -o json", lines),
+    ).toMatchObject({
       code: 0,
       out: expect.stringContaining(`"imported":${imported},`),
       err: expect.stringMatching(`^kv: ${said} 3 keys .* imported rules and quotas have no effect`),

@@ -8,7 +8,7 @@ import { writeOrderFile } from "../../../../cli/view/order-file.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers } from "../../../../client/files/known-cluster.ts";
 import { fromHex, hex } from "../../../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { encodeNamedGrant } from "../../../../protocol/governance/party-access.ts";
 import { encodeAddressFile, signAddressList } from "../../../../protocol/membership/address-list.ts";
@@ -73,6 +73,7 @@ test("kv view set-f --sign-only - writes the partly signed change to stdout and 
 });
 
 test("kv sign needs --force for a statement that kv does not write alone", async () => {
+  found(LEVEL_NEWEST);
   const keys = hex(publicKeysBytes(newIdentity(crypto)));
   await as("alice", "client", "grant", "--keys", keys, "--read", "a/", "--sign-only", order);
   const file = JSON.parse(readFileSync(order, "utf8"));
@@ -97,9 +98,11 @@ test("kv client grant and revoke can be signed offline, and kv sign --dry-run sh
   expect(JSON.parse(again.out)).toEqual({ file: order, signatures: 1, needed: 2 });
   const shown = (await as("carol", "sign", order, "--dry-run", "--steps")).out;
   expect(shown).toContain(`  keys:    ${keys}\n  read:    "a/"\n  write:   nothing\n  expires: never\nmade `);
-  expect(shown).toMatch(
+  cluster.statusOf = () => null;
+  expect((await as("carol", "sign", order, "--dry-run", "--steps", "--timeout", "200ms")).out).toMatch(
     /other signed steps are unchecked.*warning: the names and pending proposals could not be read/s,
   );
+  cluster.statusOf = () => ({});
   const id = /client: +(\w{64})/.exec(shown)?.[1] as string;
   expect((await as("alice", "client", "revoke", id, "--sign-only", order)).code).toBe(0);
   expect((await as("carol", "sign", order, "--dry-run", "--steps")).out).toContain(

@@ -171,12 +171,11 @@ test("kv party found --from-snapshot --clients open drops former writers' names,
   expect((await founded(...from, "--clients", "open")).executor.governed.names.get(main.id)).toBeNull();
 });
 
-test("kv party found rejects quotas and write rules below protocol level 7, and reuse of another party's old client key", async () => {
-  expect(await refusal({ level: 6 })).toMatch(/^2 .*of dave lowers the level from 12 to 6.* --level 6/);
-  expect(await refusal({ level: 6 }, "--level", "7")).toMatch(/^2 .*the party files give level 6/);
-  expect(await refusal({ level: 6 }, "--level", "6")).toBe("0 ");
-  expect(await refusal({ level: 6 }, "--quota", "1")).toMatch(/^2 .*--quota needs level 7/);
-  expect(await refusal({ level: 6 }, ...from)).toMatch(/^2 .*has rules, quotas or added clients, which need level 7/);
+test("kv party found rejects a lowered level, an outdated party file, and another party's old client key", async () => {
+  expect(await refusal({ level: 11 })).toMatch(/^2 .*of dave lowers the level from 12 to 11.* --level 11/);
+  expect(await refusal({ level: 11 }, "--level", "12")).toMatch(/^2 .*the party files give level 11/);
+  expect(await refusal({ level: 11 }, "--level", "11")).toBe("0 ");
+  expect(await refusal({ level: 10 }, "--level", "10")).toMatch(/^2 .*of dave is from too old a release/);
   expect(await refusal({ client: main.identity }, ...from)).toMatch(/^2 .*of dave has keys of the old cluster/);
 });
 

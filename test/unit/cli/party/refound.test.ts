@@ -146,17 +146,6 @@ describe("kv party found --from-snapshot", () => {
     await expectRefused(2, /the party file of dave has keys of the old cluster/);
   });
 
-  test("writes only the fields of charter.json that older releases know if a party is below protocol level 7", async () => {
-    const { name, address } = (await readParty(parties.file("dave"))).file;
-    const identities = byRole(() => newIdentity(crypto));
-    writeFileSync(parties.file("dave"), partyFileText(signPartyFile(crypto, { name, level: 6, address }, identities)));
-    await refound("alice", "--keep", "--drop-client", hex(app.id), "--level", "6");
-    const charter = JSON.parse(readFileSync(parties.of("alice", "charter.json"), "utf8"));
-    expect(Object.keys(charter)).toEqual(["format", "settings", "parties", "snapshot", "kept"]);
-    expect(Object.keys(charter.kept)).toEqual(["clients", "grants", "names", "history", "clientsMustEncrypt"]);
-    expect(charter.kept.names).toEqual([]);
-  });
-
   test("neither command lowers the old cluster's f unasked", async () => {
     await oldCluster("--replicas", "7");
     await expectRefused(2, /f=2 needs 7 parties.*--faults 1/);

@@ -8,9 +8,8 @@ import { orderedSteps } from "../../../../cli/restore/order.ts";
 import { standingOf } from "../../../../cli/restore/standing.ts";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, LEVEL_SUPPORTED_MIN } from "../../../../protocol/base/levels.ts";
 import { weightOf } from "../../../../protocol/governance/rules.ts";
-import { LEVEL_4, LEVEL_6, LEVEL_7, LEVEL_8 } from "../../../support/levels.ts";
 import { clientOf } from "../../service/rules/direct-client.ts";
 import { id, LONER, offer, quota, rule, Shared, successor } from "../../service/rules/fixture.ts";
 
@@ -42,7 +41,7 @@ const anyValue = fc.constantFrom("alice", "bob", "x".repeat(900));
 test("the preview refuses a change exactly if the executor does", async () => {
   const outcomes = new Set<string>();
   const scenario = fc.record({
-    level: fc.constantFrom(LEVEL_7, LEVEL_NEWEST, LEVEL_NEWEST),
+    level: fc.constantFrom(LEVEL_SUPPORTED_MIN, LEVEL_NEWEST, LEVEL_NEWEST),
     before: fc.array(fc.tuple(fc.constantFrom(...CLIENTS), fc.constantFrom(...KEYS), anyValue), { maxLength: 10 }),
     joint: fc.dictionary(fc.constantFrom("owned/b", "plain/a", offer("owned/b")), anyValue),
     offerTo: fc.constantFrom(null, "alice", "bob"),
@@ -84,11 +83,8 @@ test("the preview refuses a change exactly if the executor does", async () => {
   );
 });
 
-test.each([
-  [LEVEL_8, "ok"],
-  [LEVEL_NEWEST, "QUOTA_EXCEEDED"],
-])("at level %i, the preview says %s if a successor without room rewrites an inherited key", async (level, code) => {
-  const cluster = new Shared({ level });
+test("the preview says QUOTA_EXCEEDED if a successor without room rewrites an inherited key", async () => {
+  const cluster = new Shared();
   cluster.grant("heir");
   cluster.name(id("heir"), "zoe/app");
   await putAll(clientOf(cluster, "heir"), { "p/a": "1" });
@@ -96,7 +92,7 @@ test.each([
   const alice = clientOf(cluster, "alice");
   const { changes, space } = await preview(alice, "p/", { "p/a": "0" });
   const predicted = await codeOf((async () => orderedSteps(changes, space))());
-  expect([predicted, await codeOf(make(alice, [[...changes]]))]).toEqual([code, code]);
+  expect([predicted, await codeOf(make(alice, [[...changes]]))]).toEqual(Array(2).fill("QUOTA_EXCEEDED"));
 });
 
 test("the preview lets a party take a key that is offered to it, but not delete it or use an outdated offer", async () => {
@@ -110,7 +106,7 @@ test("the preview lets a party take a key that is offered to it, but not delete 
   expect(cluster.value("p/taken")).toBe("0");
 });
 
-test.for([LEVEL_4, LEVEL_6, LEVEL_NEWEST])(
+test.for([LEVEL_SUPPORTED_MIN, LEVEL_NEWEST])(
   "the preview finds missing rights at level %i, and writes nothing",
   async (level) => {
     const cluster = new Shared({ level, names: [] });

@@ -19,6 +19,10 @@ let path: string;
 beforeEach(() => {
   cluster = new FakeCluster({ clock: systemClock(), n: 4 });
   newest = new Map([7002, 7012, 7022, 7032].map((port) => [port, LEVEL_NEWEST]));
+  cluster.statusOf = ({ member }) => {
+    const levelNewest = newest.get(member.adminPort);
+    return levelNewest === undefined ? null : levelNewest === null ? {} : { level: cluster.level, levelNewest };
+  };
   path = folder.in("cluster.json");
   writeFileSync(path, clusterFileText(cluster.file));
   const [administrator] = cluster.world.administrators;

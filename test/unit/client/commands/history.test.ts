@@ -231,7 +231,7 @@ describe("an SDK namespace (kv.namespace)", () => {
 
 describe("the SDK with a cluster below protocol level 2", () => {
   test("fails history reads, transactions, leases and locks with LEVEL_TOO_LOW, and changes no data", async () => {
-    const fixture = await connected();
+    const fixture = await connected({ level: 0 });
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"]);
     const calls = [

@@ -28,7 +28,9 @@ function holding(level: number, keys: readonly string[], value = "v"): Shared {
   return cluster;
 }
 
-describe.each([LEVEL_8, LEVEL_NEWEST])("at level %i, list", (level) => {
+describe("list", () => {
+  const level = LEVEL_NEWEST;
+
   test("returns the same keys and folders as a full scan, for any prefix, delimiter, limit and revision", async () => {
     const random = seeded(1);
     const word = (length: number) => Array.from({ length }, () => random.pick([..."ab/.0"])).join("");
@@ -70,14 +72,12 @@ describe.each([LEVEL_8, LEVEL_NEWEST])("at level %i, list", (level) => {
 });
 
 test.each([
-  [LEVEL_NEWEST, 1, 4_000, 1],
-  [LEVEL_NEWEST, 4, 1_000, 1],
-  [LEVEL_NEWEST, 100, 40, 1],
-  [LEVEL_8, 4, 1_000, 8],
-  [LEVEL_8, 1_000, 4, 6],
-])("at level %i, folders of %i keys, %i in all, take %i requests", async (level, size, folders, requests) => {
+  [1, 4_000, 1],
+  [4, 1_000, 1],
+  [100, 40, 1],
+])("folders of %i keys, %i in all, take %i requests", async (size, folders, requests) => {
   const keys = Array.from({ length: size * folders }, (_, at) => `${Math.floor(at / size)}/${at}`);
-  const kv = clientOf(holding(level, keys, "v".repeat(level === LEVEL_8 ? 1 : 300)), "alice");
+  const kv = clientOf(holding(LEVEL_NEWEST, keys, "v".repeat(300)), "alice");
   const calls = [vi.spyOn(kv.service, "invokeUnordered"), vi.spyOn(kv.service, "invokeUnorderedHashed")];
   expect(await all(kv.list())).toHaveLength(folders);
   expect(calls.flatMap(({ mock }) => mock.calls)).toHaveLength(requests);

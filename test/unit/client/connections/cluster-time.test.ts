@@ -75,10 +75,8 @@ describe("a client whose clock is wrong", () => {
 describe("the replica's time in a handshake nonce", () => {
   test("is decoded by a client of the same cluster, and is null for another cluster's nonce or a random one", () => {
     const cluster = "c".repeat(32);
-    expect(timeIn(crypto, cluster, nonceAt(crypto, cluster, { timeMs: 1_790_000_000_123.4, encrypts: true }))).toBe(
-      1_790_000_000_123,
-    );
-    expect(timeIn(crypto, cluster, nonceAt(crypto, "d".repeat(32), { timeMs: 1, encrypts: true }))).toBeNull();
+    expect(timeIn(crypto, cluster, nonceAt(crypto, cluster, 1_790_000_000_123.4))).toBe(1_790_000_000_123);
+    expect(timeIn(crypto, cluster, nonceAt(crypto, "d".repeat(32), 1))).toBeNull();
     expect(timeIn(crypto, cluster, crypto.random(32))).toBeNull();
   });
 });

@@ -6,11 +6,11 @@
 
 import { describe, expect, test } from "vitest";
 import type { Channel, ChannelEvents, Transport } from "../../../../client/base/ports.ts";
-import { isRejection } from "../../../../protocol/base/errors.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX, LINK_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { encodeLinks, encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
-import { decodeClientFrame } from "../../../../protocol/gateway/client-frames.ts";
+import { encodeGrant, encodeRequestState } from "../../../../protocol/gateway/large-requests.ts";
 import type { ClientSession } from "../../../../server/network/gateway/client-session.ts";
 import { ClientSessions, GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
 import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
@@ -46,10 +46,10 @@ class Line implements Transport {
   readonly wires: { up: Pipe; down: Pipe; session: ClientSession | null; events: ChannelEvents; heardAt: number }[] =
     [];
   readonly #gateway: ClientSessions;
-  readonly #kind: { blind?: boolean; older?: boolean };
+  readonly #kind: { blind?: boolean };
   readonly #clock: FakeClock;
 
-  constructor(clock: FakeClock, { cluster }: FakeCluster, kind: { blind?: boolean; older?: boolean }) {
+  constructor(clock: FakeClock, { cluster }: FakeCluster, kind: { blind?: boolean }) {
     this.#kind = kind;
     this.#clock = clock;
     const every = (ms: number, run: () => void): (() => void) => {
@@ -63,12 +63,17 @@ class Line implements Transport {
       crypto,
       cluster: cluster.id,
       replica: 0,
+      identity: newIdentity(crypto),
       view: 0,
       limits: GATEWAY_LIMITS,
       time: { nowMs: () => clock.now, every },
       authenticate: () => ({ client: cluster.id }),
       events: {
         ...OPEN_GATEWAY_EVENTS,
+        timeMs: () => clock.wallMs(),
+        onUpload: (connection, { sequence }) => connection.send(encodeGrant({ sequence, open: true })),
+        onRepeat: (connection, { sequence, purpose }) =>
+          purpose === "repeat" && connection.send(encodeRequestState(sequence, "missing")),
         onAuthenticated: () => void this.logins++,
         onRequest: (_, __, request) => void this.requestBytes.push(request.length),
         onClosed: () => undefined,
@@ -83,7 +88,6 @@ class Line implements Transport {
     this.wires.push(wire);
     const { blind } = this.#kind;
     return {
-      encrypted: true,
       queuedBytes: 0,
       get arrivingBytes() {
         return blind ? undefined : wire.down.passedBytes;
@@ -102,17 +106,14 @@ class Line implements Transport {
       wire.session ??= this.#gateway.open({ remote: "", queuedBytes: 0, together: null, send, end: () => undefined });
       wire.up.flow(bytes, (frame) => {
         wire.heardAt = this.#clock.now;
-        const read = decodeClientFrame(frame);
-        const isPing = !isRejection(read) && (read.type === "PING" || read.type === "BLIND_PING");
-        if (this.#kind.older && isPing) send(encodeLinks(readU32(frame, 1), []));
-        else wire.session?.received(frame, true);
+        wire.session?.decrypted(frame);
       });
       wire.down.flow(bytes, wire.events.onFrame);
     }
   }
 }
 
-async function onLine(kind: { blind?: boolean; older?: boolean } = {}) {
+async function onLine(kind: { blind?: boolean } = {}) {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ n: 1, clock });
   const line = new Line(clock, cluster, kind);
@@ -122,16 +123,12 @@ async function onLine(kind: { blind?: boolean; older?: boolean } = {}) {
   return { clock, kv, line, wire };
 }
 
-const KINDS: [string, { blind?: boolean; older?: boolean }][] = [
+const KINDS: [string, { blind?: boolean }][] = [
   ["in Node.js", {}],
   ["in a browser", { blind: true }],
-  ["with an older replica release", { older: true }],
 ];
-/** The client ignores answers to this signal, whatever they contain. */
-const LARGE_FRAME = encodeLinks(
-  readU32(encodeSignal("CAN_LARGE_ANSWERS"), 1),
-  Array(16).fill(new Uint8Array(LINK_BYTES_MAX)),
-);
+/** A leader hint of the wrong length counts as none. */
+const LARGE_FRAME = encodeLinks(readU32(encodeSignal("ASK_LEADER"), 1), Array(16).fill(new Uint8Array(LINK_BYTES_MAX)));
 
 describe("a client connection that silently drops all traffic", () => {
   test.each(KINDS)("is replaced within 5 s although the client is idle, %s", async (_, kind) => {
@@ -149,13 +146,6 @@ describe("a client connection that silently drops all traffic", () => {
     kv.put("a", "x".repeat(1_000_000), { timeoutMs: 60_000 }).catch(() => undefined);
     await clock.advance(8_000);
     expect(line.requestBytes[0]).toBeGreaterThan(1_000_000);
-  });
-
-  test("between a browser and a replica of an older release is replaced within 20 s", async () => {
-    const { clock, line, wire } = await onLine({ blind: true, older: true });
-    wire.up.dead = wire.down.dead = true;
-    await clock.advance(20_000);
-    expect(line.logins).toBe(2);
   });
 
   test.each([5, 10, 30])(

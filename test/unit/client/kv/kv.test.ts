@@ -46,7 +46,7 @@ describe("writes through the SDK", () => {
   });
 
   test("accept the largest key and value, and reject oversized values, invalid revisions and conflicting conditions", async () => {
-    const { clock, kv } = await connected();
+    const { clock, kv } = await connected({ level: 0 });
     const key = "k".repeat(KEY_BYTES_MAX);
     await awaitResult(clock, kv.put(key, "v".repeat(EARLIER_LIMITS.valueBytes)));
     expect((await awaitResult(clock, kv.get(key), 500))?.value).toHaveLength(EARLIER_LIMITS.valueBytes);

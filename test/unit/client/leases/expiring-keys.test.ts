@@ -9,11 +9,11 @@ import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { SessionNumbers } from "../../../../client/requests/session-opening.ts";
 import { fromHex } from "../../../../protocol/base/bytes.ts";
-import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, LEVEL_SUPPORTED_MIN } from "../../../../protocol/base/levels.ts";
 import { TXN_DEPTH_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { decodeStoreCommand, encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { LEVEL_1, LEVEL_2, LEVEL_8, LEVEL_9 } from "../../../support/levels.ts";
+import { LEVEL_1, LEVEL_8, LEVEL_9 } from "../../../support/levels.ts";
 import { crypto } from "../fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
@@ -73,7 +73,9 @@ const WRITES: Readonly<Record<string, Write>> = {
       .commit(),
 };
 
-describe.each([LEVEL_2, LEVEL_8, LEVEL_9])("at level %i", (level) => {
+describe("at the lowest supported level", () => {
+  const level = LEVEL_SUPPORTED_MIN;
+
   test.each(Object.entries(WRITES))("%s sets, keeps or removes the expiry, in a namespace", async (name, write) => {
     const { kv: whole, run, secondsLeft } = await bench(level);
     const kv = whole.namespace("n/");
@@ -117,7 +119,7 @@ describe.each([LEVEL_2, LEVEL_8, LEVEL_9])("at level %i", (level) => {
     const first = await newProcess();
     await run(first.put("k", "v", { ttl }));
     const [{ id, owner } = { id: "", owner: "" }] = await leases();
-    await run(other.revokeLease(id, level === LEVEL_2 ? {} : { owner }));
+    await run(other.revokeLease(id, { owner }));
     await run(other.service.invokeOrdered(encodeStoreCommand({ type: "grantLease", id: fromHex(id), seconds: 60 })));
     for (let round = 0; round < 4; round++) await run((await newProcess()).put("k", "v", { ttl }));
     expect((await leases()).filter((lease) => lease.owner === owner)).toHaveLength(1);
@@ -140,8 +142,7 @@ describe.each([LEVEL_2, LEVEL_8, LEVEL_9])("at level %i", (level) => {
       const entries: { timeLeftMs: number | null }[] = JSON.parse(JSON.stringify(await run<unknown>(read())));
       const seconds = entries.map(({ timeLeftMs }) => timeLeftMs && Math.round(timeLeftMs / 1_000));
       expect(seconds).toEqual(keys.map((_, index) => [30, 60, null][index % 3]));
-      const asked = level === LEVEL_9 ? "timeLeft" : "lease";
-      expect(executedTypes().filter((type) => type === asked)).toHaveLength(2);
+      expect(executedTypes().filter((type) => type === "timeLeft")).toHaveLength(2);
     }
     expect(await run(kv.get("k0"))).not.toHaveProperty("timeLeftMs");
   });
@@ -246,18 +247,18 @@ test.each([{ ttl: 60 }, { keepTtl: true }])("a joint write rejects a put with %o
   expect(() => jointStep({ type: "write", do: [op.put("k", "v", options)] })).toThrow(/TTLs/);
 });
 
-test("below level 9, timeLeft names the level for another client's key", async () => {
-  const { kv, clock, run, newProcess } = await bench(LEVEL_8);
-  await run((await newProcess()).put("k", "v", { ttl: 60 }));
+test("below level 9, timeLeft names the level", async () => {
+  const { kv, clock, run } = await bench(LEVEL_8);
+  await run(kv.put("k", "v", { lease: await run(kv.lease(60)) }));
   const error = await errorOf(clock, kv.get("k", { timeLeft: true }), 1_000);
   expect(error).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: LEVEL_9 } });
 });
 
-test("below level 2, timeLeft reports every key as permanent, and a TTL needs level 2", async () => {
+test("below level 2, timeLeft reports every key as permanent, and a TTL needs level 9", async () => {
   const { kv, clock, run, secondsLeft } = await bench(LEVEL_1);
   await run(kv.put("k", "v"));
   expect(await secondsLeft("k")).toBeNull();
-  expect(await errorOf(clock, kv.put("k", "v", { ttl: 60 }))).toMatchObject({ detail: { needed: LEVEL_2 } });
+  expect(await errorOf(clock, kv.put("k", "v", { ttl: 60 }))).toMatchObject({ detail: { needed: LEVEL_9 } });
 });
 
 test("a write with a TTL stores what its buffers held at the call", async () => {

@@ -9,33 +9,12 @@ import { connectedToService } from "../real-store.ts";
 
 const grantOf = (id: string) => encodeStoreCommand({ type: "grantLease", id: fromHex(id), seconds: 30 });
 
-test("the SDK chooses random lease ids below protocol level 6, and keeps doing so after the upgrade", async () => {
+test("the SDK refuses a lease whose id another client could guess, as below protocol level 6", async () => {
   let level: number = LEVEL_5;
   const { clock, kv } = await connectedToService(() => level);
-  const ids = [(await awaitResult(clock, kv.lease(30))).id, (await awaitResult(clock, kv.lease(30))).id];
+  expect(await errorOf(clock, kv.lease(30))).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: LEVEL_6 } });
   level = LEVEL_6;
-  ids.push((await awaitResult(clock, kv.lease(30))).id);
-  expect(ids.filter((id) => isCounted(latin1(fromHex(id))))).toEqual([]);
-  const listed = async () => {
-    const all = [];
-    for await (const { id } of kv.leases()) all.push(id);
-    return all;
-  };
-  expect(await awaitResult(clock, listed())).toEqual(ids.sort());
-});
-
-test("below protocol level 6, a lock's abort signal fires if another client takes over its lease id", async () => {
-  const { clock, cluster, kv } = await connectedToService(() => LEVEL_5);
-  const other = await awaitResult(clock, opened(cluster, clock));
-  const lease = await awaitResult(clock, kv.lease(30));
-  const lock = await awaitResult(clock, kv.lock("report", { lease }));
-  await clock.advance(40_000);
-  expect(lock.signal.aborted).toBe(false);
-  await awaitResult(clock, other.revokeLease(lease.id));
-  await awaitResult(clock, other.service.invokeOrderedHashed(grantOf(lease.id)));
-  await clock.advance(11_000);
-  expect(lock.signal.aborted).toBe(true);
-  expect(lease.signal.reason).toMatchObject({ message: expect.stringContaining("another client") });
+  expect(isCounted(latin1(fromHex((await awaitResult(clock, kv.lease(30))).id)))).toBe(false);
 });
 
 test("from protocol level 6, kv.revokeLease revokes a lease whose id another client chose only if given that owner", async () => {

@@ -159,10 +159,9 @@ describe("a client that checks the replies relayed by the leader", () => {
     expectOnce(cluster);
   });
 
-  test("marks the leader as faulty and still completes the write if the leader's own MAC is wrong", async () => {
+  test("marks the leader as faulty and still completes the write if its own reply names another replica", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
-    cluster.plain = true;
-    cluster.leader.behaviour = behaviours.wrongMac;
+    cluster.leader.behaviour = (honest) => ({ ...honest, replica: 1 });
     expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect(kv.replicas().map(({ faults }) => faults)).toEqual([1, 0, 0, 0]);
     expectOnce(cluster);

@@ -99,13 +99,6 @@ describe.for([0, 3])("replica %i", (odd) => {
     expect(await answered(ask, large, says(UNREADABLE_VALUE))).toEqual(NOBODY);
     expect(await answered(ask, says(UNREADABLE_VALUE), large)).toEqual(NOBODY);
   });
-
-  test("is not blamed for a reply that was forged on a plain connection", async () => {
-    const fixture = await connected({ prepare: (cluster) => Object.assign(cluster, { plain: true }) });
-    fixture.cluster.replica(odd).behaviour = (honest) => ({ ...lie(honest), corruptMac: true });
-    await awaitResult(fixture.clock, fixture.kv.put("k", "v"));
-    expect(counts(fixture)).toEqual(NOBODY);
-  });
 });
 
 test.for([1, 2, 3])("replica %i cannot frame one that is ahead by naming its position", async (faulty) => {

@@ -88,8 +88,7 @@ test("the SDK bundles commands with large results into one request only up to th
 describe("the onReply listener of a raw service call", () => {
   test("receives each authenticated reply with its own command's result, and a different digest from a liar", async () => {
     const { clock, cluster, kv } = await connected();
-    cluster.plain = true;
-    cluster.replica(1).behaviour = behaviours.wrongMac;
+    cluster.replica(1).behaviour = (honest) => ({ ...honest, replica: 0 });
     cluster.replica(2).behaviour = behaviours.wrongResult;
     const heard: ReplicaReply[] = [];
     void kv.service.invokeOrdered(put("a"), { timeoutMs: 300 }).catch(() => undefined);

@@ -49,19 +49,7 @@ describe("a client request that goes through consensus", () => {
     await errorOf(clock, kv.put("a", "2", { timeoutMs: 500 }), 600);
   });
 
-  test("does not count a reply with a wrong MAC, and marks its sender as faulty", async () => {
-    const { clock, cluster, kv } = await connected();
-    cluster.plain = true;
-    cluster.replica(0).behaviour = behaviours.silent;
-    cluster.replica(1).behaviour = behaviours.wrongMac;
-    await errorOf(clock, kv.put("a", "1", { timeoutMs: 1_000 }), 1_100);
-    expect(kv.replicas()[1]?.faults).toBeGreaterThan(0);
-    cluster.replica(0).behaviour = null;
-    cluster.plain = false;
-    await awaitResult(clock, kv.put("a", "2"), 300);
-  });
-
-  test("does not count a reply in another replica's name, even on an encrypted connection", async () => {
+  test("does not count a reply in another replica's name", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.silent;
     cluster.replica(1).behaviour = (honest) => ({ ...honest, replica: 0 });

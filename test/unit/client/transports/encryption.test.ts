@@ -12,7 +12,7 @@ import {
   encodeWelcome,
 } from "../../../../protocol/gateway/client-frames.ts";
 import { decodeRequest } from "../../../../protocol/ordering/request.ts";
-import { GatewayEncryption } from "../../../../server/network/gateway/gateway-encryption.ts";
+import { EncryptingGateways } from "../encrypting-gateways.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../fixture.ts";
 
@@ -48,44 +48,10 @@ class Observer implements Transport {
   }
 }
 
-/** The gateways of fake replicas, with the encryption of real ones. */
-class Gateways implements Transport {
-  readonly #cluster: FakeCluster;
-
-  constructor(cluster: FakeCluster) {
-    this.#cluster = cluster;
-  }
-
-  open(...[member, events]: Parameters<Transport["open"]>): Channel {
-    let encryption: GatewayEncryption | null = null;
-    const onFrame = (frame: Uint8Array): void => {
-      if (this.#cluster.encrypts) {
-        const ids = { crypto, cluster: this.#cluster.cluster.id };
-        const own = this.#cluster.replica(member.id).identity;
-        encryption ??= new GatewayEncryption({ ...ids, own, hello: frame });
-      }
-      events.onFrame(encryption?.sent(frame) ?? frame);
-    };
-    const channel = this.#cluster.open(member, { onFrame, onClosed: (closed) => events.onClosed(closed) });
-    return {
-      queuedBytes: 0,
-      send: (bytes) => {
-        const frame = encryption ? encryption.received(bytes) : bytes;
-        if (frame) channel.send(frame);
-        else channel.close();
-      },
-      close: () => channel.close(),
-    };
-  }
-}
-
-/** Gateways of the first release neither send their time nor encrypt. */
-function observed(encrypts = true) {
+function observed() {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ n: 4, mode: "bft", clock });
-  cluster.tellsTime = encrypts;
-  cluster.encrypts = encrypts;
-  const observer = new Observer(new Gateways(cluster));
+  const observer = new Observer(new EncryptingGateways(cluster));
   return { clock, cluster, observer, transport: encrypting(observer, crypto) };
 }
 
@@ -96,18 +62,24 @@ function downgradeHello(frame: Uint8Array): Uint8Array {
   return encodeHello({ ...hello, nonce: crypto.random(32) });
 }
 
-test.each([
-  ["over encrypted connections with replicas of this release", true],
-  ["in plain text with replicas of the first release, which cannot encrypt", false],
-])("a client writes and reads %s", async (_, encrypts) => {
-  const { clock, cluster, observer, transport } = observed(encrypts);
+test("a client writes and reads over encrypted connections", async () => {
+  const { clock, cluster, observer, transport } = observed();
   const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
   await awaitResult(clock, kv.put("secret key", "secret value"), 500);
   expect((await awaitResult(clock, kv.get("secret key")))?.value).toBe("secret value");
-  expect(observer.seen.some((frame) => frame.includes("secret"))).toBe(!encrypts);
+  expect(observer.seen.some((frame) => frame.includes("secret"))).toBe(false);
   expect(cluster.faults).toEqual([]);
   expect(kv.replicas().every(({ connected, faults }) => connected && faults === 0)).toBe(true);
-  expect(kv.replicas().map(({ encrypted }) => encrypted)).toEqual(Array(4).fill(encrypts));
+});
+
+test("a client sends nothing to replicas that cannot encrypt, and says why at once", async () => {
+  const { clock, cluster, observer, transport } = observed();
+  const sent: Uint8Array[] = [];
+  observer.fromReplica = downgradeHello;
+  observer.fromClient = (frame) => (sent.push(frame) > 0 ? frame : null);
+  const error = await errorOf(clock, opened(cluster, clock, { transport, timeoutMs: 60_000 }), 100);
+  expect(error).toMatchObject({ code: "REFUSED", message: expect.stringContaining("cannot encrypt; install a newer") });
+  expect(sent).toEqual([]);
 });
 
 /** Answers a client as a gateway of the first release would, but without the keys of the replica. */

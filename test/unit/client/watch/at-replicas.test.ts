@@ -109,7 +109,7 @@ test("every watch gets all changes once and in order from real replicas, despite
       maxLength: 60,
     }),
     async (liar, behaviour, apartMs, steps) => {
-      const { clock, cluster, kv } = await connected();
+      const { clock, cluster, kv } = await connected({ level: 0 });
       const store = new ModelStore();
       const replicas = cluster.replicas.map(() => new Replica(clock, store));
       cluster.onUnordered = (unordered) => replicas[unordered.replica.id]?.take(unordered) ?? false;

@@ -104,15 +104,6 @@ describe("a follower's suspicion of the leader (pre-vote in crash mode)", () => 
     expect(stopped()).toBe(false);
   });
 
-  it("counts a connected follower on an older release as support, but not a leader on an older release", () => {
-    const stops = [[2], [0]].map((released) => {
-      const { preVote, stopped } = member({ n: 3, released });
-      preVote.suspect("REQUEST_OVERDUE");
-      return stopped();
-    });
-    expect(stops).toEqual([true, false]);
-  });
-
   it("is supported by a member that has not heard the leader for two timeouts, though silence alone starts none", () => {
     const { pass, hear, stopped, sent, effects } = member({ n: 3 });
     pass(1_900, () => hear(2));

@@ -159,12 +159,6 @@ describe("a leader that freezes the batch timestamp", () => {
     serve(cluster, 400);
     expect(cluster.replicas[1]?.core.state.regency).toBeGreaterThan(0);
   });
-
-  it("is tolerated at protocol level 0 if it does not report its clock, as the first release did not", () => {
-    const cluster = standingStill(8, false);
-    serve(cluster, 400);
-    expect(cluster.replicas[1]?.core.state.regency).toBe(0);
-  });
 });
 
 describe("clock skew between replicas", () => {

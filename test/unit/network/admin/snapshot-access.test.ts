@@ -41,8 +41,8 @@ function ask(
   path: string,
   options: { signed?: Partial<AdminRequest>; as?: typeof alice; keys?: typeof alice; sealed?: boolean } = {},
 ) {
-  const { as = alice, keys = as, sealed = false } = options;
-  const usual = { cluster: CLUSTER, replica: 1, timestampMs: NOW_MS, method: sealed ? "SEALED" : "GET", path } as const;
+  const { as = alice, keys = as, sealed = true } = options;
+  const usual = { cluster: CLUSTER, replica: 1, timestampMs: NOW_MS, path } as const;
   const request: AdminRequest = { ...usual, ...options.signed };
   const authorization = authorizationText(request, { keys, sign: nodeCrypto.signer(as.signSeed) });
   const [bare = "", query = ""] = path.split("?");
@@ -73,9 +73,7 @@ test("a snapshot request without a valid signature of an authorized client gets 
     await ask(never, CHUNK, { signed: { timestampMs: NOW_MS + 60_001 } }),
     await ask(never, CHUNK, { signed: { replica: 2 } }),
     await ask(never, CHUNK, { signed: { cluster: "d".repeat(32) } }),
-    await ask(never, CHUNK, { signed: { method: "SEALED" } }),
-    // A man in the middle has sealed a request that the client sent unencrypted.
-    await ask(never, CHUNK, { sealed: true, signed: { method: "GET" } }),
+    await ask(never, CHUNK, { sealed: false }),
     await ask(never, CHUNK, { signed: { path: "/snapshot/chunk" } }),
   ];
   expect(refused.map(({ status }) => status)).toEqual(refused.map(() => 401));

@@ -157,6 +157,7 @@ describe("the client gateway", () => {
       crypto: nodeCrypto,
       cluster: nodeCrypto.sha256(new Uint8Array(1)),
       replica: 0,
+      identity: newIdentity(nodeCrypto),
       view: 0,
       authenticate({ keys }) {
         keysAgreed++;
@@ -186,7 +187,7 @@ describe("the client gateway", () => {
   function login(identity: Identity, session: number): ClientSession {
     const end = (code: number): void => void closed.push({ session, code });
     const connection = sessions.open({ remote: "test", queuedBytes: 0, together: null, send: () => true, end });
-    connection.received(authOf(identity, session), true);
+    connection.decrypted(authOf(identity, session));
     return connection;
   }
 
@@ -203,8 +204,8 @@ describe("the client gateway", () => {
     const [polite, parent] = [login(bob, 1), login(alice, 1)];
     const flood = added.map((identity) => login(identity, 1));
     for (; closed.length === 0 && nowMs < 10_000; nowMs += 50) {
-      polite.received(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)), true);
-      for (const connection of [...flood, ...Array(floods ? 10 : 0).fill(parent)]) connection.received(frame, true);
+      polite.decrypted(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)));
+      for (const connection of [...flood, ...Array(floods ? 10 : 0).fill(parent)]) connection.decrypted(frame);
     }
     expect(flood.every((connection) => connection.closed)).toBe(true);
     expect([polite.closed, parent.closed]).toEqual([false, floods]);
@@ -221,7 +222,7 @@ describe("the client gateway", () => {
   ])("closes an account's connections that bring too many %s, before any time has passed", (_, frames, most) => {
     const roundsOf = (connection: ClientSession, limit = 2 * most): number => {
       let rounds = 0;
-      for (; !connection.closed && rounds < limit; rounds++) for (const each of frames) connection.received(each, true);
+      for (; !connection.closed && rounds < limit; rounds++) for (const each of frames) connection.decrypted(each);
       return rounds;
     };
     const [first, second, third] = added.map((identity) => login(identity, 1)) as ClientSession[];
@@ -235,9 +236,9 @@ describe("the client gateway", () => {
 
   test("closes a connection that sends many frames without authenticating", () => {
     const stranger = sessions.open({ remote: "test", queuedBytes: 0, together: null, send: () => true, end: () => {} });
-    for (let left = STRANGER_FRAMES_MAX; left > 0; left--) stranger.received(encodeSignal("PING"), true);
+    for (let left = STRANGER_FRAMES_MAX; left > 0; left--) stranger.decrypted(encodeSignal("PING"));
     expect(stranger.closed).toBe(false);
-    stranger.received(encodeSignal("PING"), true);
+    stranger.decrypted(encodeSignal("PING"));
     expect(stranger.closed).toBe(true);
   });
 
@@ -245,7 +246,7 @@ describe("the client gateway", () => {
     const unread = (identity: Identity, session: number, bytes: number): ClientSession => {
       const carrier = { remote: "test", queuedBytes: 0, together: null, send: () => true, end: () => {} };
       const connection = sessions.open(carrier);
-      connection.received(authOf(identity, session), true);
+      connection.decrypted(authOf(identity, session));
       carrier.queuedBytes = bytes;
       connection.send(new Uint8Array(1));
       return connection;
@@ -261,7 +262,7 @@ describe("the client gateway", () => {
     Object.assign(sessions.limits, { queuesBytesMax: 10 * PART_BYTES });
     const upload = (identity: Identity, session: number, parts: number): ClientSession => {
       const connection = login(identity, session);
-      for (let left = parts; left > 0; left--) connection.received(part, true);
+      for (let left = parts; left > 0; left--) connection.decrypted(part);
       return connection;
     };
     const polite = upload(bob, 1, 3);
@@ -290,14 +291,14 @@ describe("the client gateway", () => {
     const polite = login(bob, 1);
     const flood = [login(alice, 1), login(alice, 2)];
     while (closed.length === 0 && nowMs < 10_000) {
-      polite.received(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)), true);
-      for (let at = 0; at < 4; at++) flood[at % 2]?.received(frame, true);
+      polite.decrypted(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)));
+      for (let at = 0; at < 4; at++) flood[at % 2]?.decrypted(frame);
       nowMs += 50;
     }
     expect(closed).toEqual([1, 2].map((session) => ({ session, code: CLOSE_CODES.FLOOD })));
     expect(polite.closed).toBe(false);
     const before = { requests: requests.length, keysAgreed };
-    flood[0]?.received(frame, true);
+    flood[0]?.decrypted(frame);
     const knock = login(alice, 3);
     nowMs += GATEWAY_LIMITS.handshakeMs - 1;
     watch();
@@ -308,11 +309,11 @@ describe("the client gateway", () => {
     expect({ requests: requests.length, keysAgreed }).toEqual(before);
     expect(closed.at(-1)).toEqual({ session: 3, code: CLOSE_CODES.FLOOD });
     const talkative = login(alice, 5);
-    talkative.received(authOf(alice, 5), true);
+    talkative.decrypted(authOf(alice, 5));
     expect(talkative.closed, "says who it is once more").toBe(true);
     nowMs += 10_000;
     const again = login(alice, 4);
-    again.received(frame, true);
+    again.decrypted(frame);
     expect(again.closed).toBe(false);
     expect(requests).toHaveLength(before.requests + 1);
   });

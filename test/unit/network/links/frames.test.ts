@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
-import { FrameCipher, GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
+import { FrameCipher, GCM_MARK, type GcmSupport } from "../../../../protocol/crypto/frame-cipher.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { PIECE_BYTES } from "../../../../protocol/crypto/pieces.ts";
 import {
@@ -15,19 +15,24 @@ import {
   unpackMessages,
 } from "../../../../server/network/links/frames.ts";
 
-const key = nodeCrypto.macKey(new Uint8Array(32).fill(1));
-const otherKey = nodeCrypto.macKey(new Uint8Array(32).fill(2));
-
-const SECRET = new Uint8Array(32).fill(1);
+const key = new Uint8Array(32).fill(1);
+const otherKey = new Uint8Array(32).fill(2);
 
 /** Both directions have the same keys, so each of these ciphers opens what another one seals. */
-const plain = (macKey = key) => FrameCipher.plain(nodeCrypto, { send: macKey, receive: macKey });
-const encrypting = (gcm: "yes" | "no") => FrameCipher.encrypting(nodeCrypto, { send: SECRET, receive: SECRET }, gcm);
+const encrypting = (gcm: GcmSupport, secret = key) =>
+  FrameCipher.encrypting(nodeCrypto, { send: secret, receive: secret }, gcm);
+const withCtr = (secret = key) => encrypting("unknown", secret);
+
+function sealed(payload: Uint8Array): Buffer {
+  const frame = Buffer.concat([Buffer.alloc(4), withCtr().seal(payload)]);
+  frame.writeUInt32BE(frame.length - 4);
+  return frame;
+}
 
 /** A receiving end: what it got, and the fault that ended it. */
-function receiver(macKey = key, bytesMax = FRAME_BYTES_MAX) {
+function receiver(secret = key, bytesMax = FRAME_BYTES_MAX) {
   const splitter = new FrameSplitter(bytesMax);
-  const opener = plain(macKey);
+  const opener = withCtr(secret);
   const got: Buffer[] = [];
   let fault: LinkFaultCode | null = null;
   return {
@@ -53,7 +58,7 @@ describe("frames between replicas", () => {
         fc.array(messages, { minLength: 1, maxLength: 5 }),
         fc.infiniteStream(fc.nat(700)),
         (groups, cuts) => {
-          const sealer = plain();
+          const sealer = withCtr();
           const stream = Buffer.concat(groups.flatMap((group) => packMessages(sealer, group)));
           const end = receiver();
           for (let at = 0; at < stream.length; ) {
@@ -70,7 +75,7 @@ describe("frames between replicas", () => {
 
   test.each([
     ["with AES-GCM", "yes"],
-    ["with AES-CTR", "no"],
+    ["with AES-CTR", "unknown"],
   ] as const)("keep their length, hide their messages and cannot be replayed when encrypted %s", (_, gcm) => {
     const large = Buffer.alloc(70_000, "secret");
     const groups = [
@@ -83,7 +88,7 @@ describe("frames between replicas", () => {
     const got: Buffer[] = [];
     for (const group of groups) {
       const stream = Buffer.concat(packMessages(sealer, group));
-      expect(stream.length).toBe(Buffer.concat(packMessages(plain(), group)).length);
+      expect(stream.length).toBe(Buffer.concat(packMessages(withCtr(), group)).length);
       expect(stream.includes("secret")).toBe(false);
       expect(stream[20]).toBe(gcm === "yes" && group !== groups[0] ? GCM_MARK : 0);
       const open = (body: Uint8Array) => unpackMessages(opener, body, (message) => got.push(Buffer.from(message)) > 0);
@@ -107,8 +112,7 @@ describe("frames between replicas", () => {
 
   test.each([
     ["encrypted with AES-GCM", encrypting("yes"), "a46cf8a0928ab23198b1c5e798cbaecb"],
-    ["encrypted with AES-CTR", encrypting("no"), "cccb6221bb95ee3a36507e9edb4ff80e"],
-    ["not encrypted", plain(), "80641511de7de110c8e1292692b6da5a"],
+    ["encrypted with AES-CTR", encrypting("unknown"), "cccb6221bb95ee3a36507e9edb4ff80e"],
   ])("are byte-identical to those of released versions when %s", (_name, cipher, digest) => {
     const all = [1, 1_023, 1_024, 20_000, 300_000, 5].map((bytes) => new Uint8Array(bytes).fill(7));
     const parts = [...all.map((one) => [one]), all].flatMap((group) => packMessages(cipher, group));
@@ -116,7 +120,7 @@ describe("frames between replicas", () => {
   });
 
   test("decode correctly if they arrive one byte at a time", () => {
-    const stream = Buffer.concat(packMessages(plain(), [Buffer.from("a"), Buffer.from("bc")]));
+    const stream = Buffer.concat(packMessages(withCtr(), [Buffer.from("a"), Buffer.from("bc")]));
     const end = receiver();
     for (const byte of stream) expect(end.push(Uint8Array.of(byte))).toBeNull();
     expect(end.got.map(String)).toEqual(["a", "bc"]);
@@ -136,7 +140,7 @@ describe("frames between replicas", () => {
   test("with a random body are rejected with a fault code", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (body) => {
-        const opener = plain();
+        const opener = withCtr();
         const fault = unpackMessages(opener, body, () => expect.unreachable());
         expect(["LINK_LENGTH", "LINK_COUNTER", "LINK_MAC"]).toContain(fault);
       }),
@@ -145,7 +149,7 @@ describe("frames between replicas", () => {
   });
 
   test("with any single flipped bit deliver no message", () => {
-    const sealed = Buffer.concat(packMessages(plain(), [Buffer.from("hello world")]));
+    const sealed = Buffer.concat(packMessages(withCtr(), [Buffer.from("hello world")]));
     for (let bit = 0; bit < sealed.length * 8; bit++) {
       const changed = Buffer.from(sealed);
       changed[bit >> 3] = (changed[bit >> 3] as number) ^ (1 << (bit & 7));
@@ -163,7 +167,7 @@ describe("frames between replicas", () => {
     ["one is lost", ([, b = new Uint8Array()]) => [b], "LINK_COUNTER"],
     ["two are swapped", ([a = new Uint8Array(), b = new Uint8Array()]) => [b, a], "LINK_COUNTER"],
   ])("are rejected with LINK_COUNTER if %s", (_name, change, code) => {
-    const sealer = plain();
+    const sealer = withCtr();
     const frames = [...packMessages(sealer, [Buffer.from("one")]), ...packMessages(sealer, [Buffer.from("two")])];
     const end = receiver();
     expect(end.push(Buffer.concat(change(frames)))).toBe(code);
@@ -171,7 +175,7 @@ describe("frames between replicas", () => {
   });
 
   test("with a MAC under another key are rejected with LINK_MAC", () => {
-    const [frame = new Uint8Array()] = packMessages(plain(otherKey), [Buffer.from("x")]);
+    const [frame = new Uint8Array()] = packMessages(withCtr(otherKey), [Buffer.from("x")]);
     expect(receiver().push(frame)).toBe("LINK_MAC");
   });
 
@@ -187,12 +191,7 @@ describe("frames between replicas", () => {
   });
 
   test("with a valid MAC but inconsistent message lengths are rejected", () => {
-    const sealer = plain();
-    const [frame = new Uint8Array()] = packMessages(sealer, [Buffer.from("abcd")]);
-    // MAC again over a payload whose inner length says 200.
-    const forged = Buffer.from(frame);
-    forged.writeUInt32BE(200, 28);
-    forged.write(nodeCrypto.mac(key, forged.subarray(20)).slice(0, 16), 4, "latin1");
+    const forged = sealed(Uint8Array.of(0, 0, 0, 200, 1, 2, 3, 4));
     const end = receiver();
     expect(end.push(forged)).toBe("LINK_LENGTH");
     expect(end.got).toEqual([]);
@@ -200,17 +199,14 @@ describe("frames between replicas", () => {
 
   test("with too many messages are rejected", () => {
     const count = FRAME_MESSAGES_MAX + 1;
-    const frame = Buffer.alloc(28 + 4 * count);
-    frame.writeUInt32BE(frame.length - 4, 0);
-    frame.writeUInt32BE(1, 24);
-    frame.write(nodeCrypto.mac(key, frame.subarray(20)).slice(0, 16), 4, "latin1");
+    const frame = sealed(new Uint8Array(4 * count));
     const end = receiver();
     expect(end.push(frame)).toBe("LINK_LENGTH");
     expect(end.got.length).toBe(FRAME_MESSAGES_MAX);
   });
 
   test("are split when they would exceed the maximum size or message count", () => {
-    const sealer = plain();
+    const sealer = withCtr();
     const largest = new Uint8Array(MESSAGE_BYTES_MAX);
     const frames = packMessages(sealer, [largest, Buffer.from("x"), largest]);
     const largestFrame = [4 + FRAME_BYTES_MAX - MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX];
@@ -224,20 +220,19 @@ describe("frames between replicas", () => {
     expect(packMessages(sealer, [])).toEqual([]);
   });
 
-  test("carry large messages without copying them, and keep the message order", () => {
+  test("carry large messages as parts of their own, and keep the message order", () => {
     const messages = [Buffer.from("a"), Buffer.alloc(20_000, "b"), Buffer.from("c"), Buffer.alloc(16_384, "d")];
-    const parts = packMessages(plain(), messages);
+    const parts = packMessages(withCtr(), messages);
     expect(parts.length).toBe(4);
-    expect(parts[1]).toBe(messages[1]);
-    expect(parts[3]).toBe(messages[3]);
+    expect([parts[1]?.length, parts[3]?.length]).toEqual([20_000, 16_384]);
     const end = receiver();
     expect(end.push(Buffer.concat(parts))).toBeNull();
     expect(end.got.map((message) => Buffer.from(message))).toEqual(messages);
   });
 
   test("are decoded without copying if they arrive in a single socket read", () => {
-    const chunk = Buffer.concat(packMessages(plain(), [Buffer.from("abc")]));
-    const opener = plain();
+    const chunk = Buffer.concat(packMessages(withCtr(), [Buffer.from("abc")]));
+    const opener = withCtr();
     let view: Uint8Array | null = null;
     new FrameSplitter(FRAME_BYTES_MAX).push(chunk, (body) =>
       unpackMessages(opener, body, (message) => {

@@ -4,7 +4,6 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import type { ReplicaId } from "../../../../protocol/ordering/view.ts";
 import type { LinkEvents, LinkFault, Links } from "../../../../server/network/base/contract.ts";
-import { nonceOf, VOCABULARY } from "../../../../server/network/links/vocabulary.ts";
 import { IGNORED_LINK_EVENTS } from "../../../support/network-stubs.ts";
 
 export interface LinksHarness {
@@ -181,43 +180,20 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       }
     });
 
-    test("reports which message types both ends support, also after a peer restarts with another release", async () => {
+    test("reports a message type as known only while there is a link", async () => {
       expect(ids.map((id) => at(0).links.knows(id, "HAVE"))).toEqual([false, true, true]);
-      for (const [times, nonce, knows] of [
-        [2, () => nodeCrypto.random(32), false],
-        [3, () => nonceOf(nodeCrypto, VOCABULARY), true],
-      ] as const) {
-        await at(1).links.close();
-        await harness.until(() => at(0).seen.count("-1") === times - 1, "1 gone");
-        expect(at(0).links.knows(1, "STATUS")).toBe(false);
-        let atOnce: boolean | null = null;
-        at(0).seen.onConnected = (peer) => {
-          Recorder.prototype.onConnected.call(at(0).seen, peer);
-          atOnce = at(0).links.knows(peer, "HAVE");
-        };
-        const back = await start(1, { nonce });
-        await harness.until(() => at(0).seen.count("+1") === times && back.seen.count("+0") === 1, "linked again");
-        expect(atOnce).toBe(knows);
-        expect([at(0).links.knows(1, "STATUS"), at(0).links.knows(1, "HAVE")]).toEqual([true, knows]);
-        expect([back.links.knows(0, "STATUS"), back.links.knows(0, "HAVE")]).toEqual([true, knows]);
-        expect([...at(0).seen.faults, ...back.seen.faults]).toEqual([]);
-      }
+      await at(1).links.close();
+      await harness.until(() => at(0).seen.count("-1") === 1, "1 gone");
+      expect(at(0).links.knows(1, "HAVE")).toBe(false);
     });
 
-    test("refuses a peer that cannot encrypt once encryption is required, until that peer is upgraded", async () => {
+    test("refuses a peer that cannot encrypt, until that peer is upgraded", async () => {
       await at(1).links.close();
       await harness.until(() => at(0).seen.count("-1") === 1 && at(2).seen.count("-1") === 1, "1 gone");
       const old = await start(1, { nonce: () => nodeCrypto.random(32) });
-      await harness.until(() => old.links.connected().length === 2, "linked without encryption");
-      // Of these two, 0 dials the old member, and 2 is dialled by it.
-      for (const id of [0, 2]) {
-        at(id).links.requireEncryption();
-        expect(at(id).links.connected()).toEqual([2 - id]);
-        expect(at(id).seen.codes()).toEqual(["LINK_PLAIN"]);
-        await harness.until(() => at(id).seen.codes().length >= 3, "it tries again in vain");
-        expect(new Set(at(id).seen.codes())).toEqual(new Set(["LINK_PLAIN"]));
-        expect(at(id).seen.count("+1")).toBe(2);
-      }
+      await harness.until(() => at(2).seen.codes().length >= 3, "it dials in vain");
+      expect(new Set(at(2).seen.codes())).toEqual(new Set(["LINK_TOO_OLD"]));
+      expect([old.links.connected(), at(0).seen.count("+1"), at(2).seen.count("+1")]).toEqual([[], 1, 1]);
       await old.links.close();
       const updated = await start(1);
       const linked = () => [updated, at(0), at(2)].every(({ links }) => links.connected().length === 2);

@@ -18,7 +18,7 @@ const CHUNK = encodeMessage({ type: "CHUNK", ...PLACE, instance: 1, root: "r".re
 const propose = (instance: number, batch: Uint8Array = BODY) =>
   encodeMessage({ type: "PROPOSE", ...PLACE, instance, batch, envelopes: [] });
 
-function pair({ pieces } = { pieces: true }) {
+function pair() {
   const timers: { us: number; run: () => void }[] = [];
   const clock = {
     us: 0,
@@ -53,8 +53,7 @@ function pair({ pieces } = { pieces: true }) {
       flush: nothing,
       punish: (_, code) => seen.faults.push(code),
       connected: () => [0],
-      knows: (_, feature) => pieces || feature !== "PIECES",
-      requireEncryption: nothing,
+      knows: () => true,
       queuedBytes: () => 0,
       close: async () => undefined,
     });
@@ -121,10 +120,6 @@ describe("flow-controlled links between replicas", () => {
       links.events.onConnected(0);
     }
     expect(order([CHUNK])).toEqual([0]);
-  });
-
-  it("send messages unfragmented and in order to a peer of an earlier release", () => {
-    expect(pair({ pieces: false }).order([CHUNK, VOTE])).toEqual([0, 1]);
   });
 
   it("drop proposals that have been queued for 10 s, except the two newest", () => {

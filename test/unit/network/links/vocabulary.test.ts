@@ -2,8 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { sameBytes } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import type { Message } from "../../../../protocol/ordering/messages.ts";
-import type { Links } from "../../../../server/network/base/contract.ts";
+import { MESSAGE_NUMBERS } from "../../../../protocol/ordering/messages.ts";
 import { FrameSplitter } from "../../../../server/network/links/frames.ts";
 import {
   HANDSHAKE_BODY_BYTES_MAX,
@@ -11,8 +10,12 @@ import {
   type HandshakeStep,
   peerSecret,
 } from "../../../../server/network/links/handshake.ts";
-import { say } from "../../../../server/network/links/say.ts";
-import { FIRST_VOCABULARY, nonceOf, VOCABULARY, type Vocabulary } from "../../../../server/network/links/vocabulary.ts";
+import {
+  nonceOf,
+  REQUIRED_VOCABULARY,
+  VOCABULARY,
+  type Vocabulary,
+} from "../../../../server/network/links/vocabulary.ts";
 import { CLUSTER, TcpHarness } from "../../../component/network/links/tcp-harness.ts";
 
 const LENGTH_BYTES = 4;
@@ -21,25 +24,28 @@ const NONCE_BYTES = 32;
 const thisRelease = (): Uint8Array => nonceOf(nodeCrypto, VOCABULARY);
 const firstRelease = (): Uint8Array => nodeCrypto.random(NONCE_BYTES);
 
-/** A whole handshake of replicas 0 and 1; `change` may alter the HELLO of the dialler on its way. */
-function shake(nonces: readonly (() => Uint8Array)[], change: (hello: Uint8Array) => void = () => undefined) {
+type Change = (hello: Uint8Array) => void;
+
+/** A whole handshake of replicas 0 and 1. `change` may alter the dialler's HELLO, and `changeAnswer` the listener's. */
+function shake(nonces: readonly (() => Uint8Array)[], change?: Change, changeAnswer?: Change) {
   const members = new TcpHarness([0, 1]);
   const contextOf = (self: 0 | 1) => {
     const identity = members.identity(self);
     const secret = peerSecret(nodeCrypto, { cluster: CLUSTER, identity, member: members.member(1 - self) });
     const nonce = nonces[self] as () => Uint8Array;
-    const open = { secretOf: () => secret, refuses: () => false, mustEncrypt: () => false, nonce };
+    const open = { secretOf: () => secret, refuses: () => false, nonce };
     const { boxSecret, boxKey } = identity;
     return { crypto: nodeCrypto, cluster: CLUSTER, self, boxSecret, boxKey, ...open };
   };
   const { handshake: dialler, bytes } = Handshake.dial(contextOf(0), 1);
-  change(bytes.subarray(LENGTH_BYTES));
+  change?.(bytes.subarray(LENGTH_BYTES));
   const ends = [dialler, Handshake.listen(contextOf(1))] as const;
   const last: (HandshakeStep | undefined)[] = [];
   const receive = (at: 0 | 1, stream: Uint8Array): void => {
     const answers: Uint8Array[] = [];
     new FrameSplitter(HANDSHAKE_BODY_BYTES_MAX).push(stream, (body) => {
       if (last[at]?.type === "fault") return null;
+      if (at === 0 && !last[at]) changeAnswer?.(body);
       const step = ends[at].receive(body);
       last[at] = step;
       if (step.type === "send" || step.type === "done") answers.push(step.bytes);
@@ -56,66 +62,45 @@ function vocabularyOf(step: HandshakeStep): Vocabulary {
   return step.vocabulary;
 }
 
+const PIECES = 62;
+const ENCRYPTS = 63;
+const TOO_OLD = { type: "fault", code: "LINK_TOO_OLD" };
+const OLD_NONCES: [string, () => Uint8Array][] = [
+  ["runs the first release", firstRelease],
+  ["cannot encrypt", () => nonceOf(nodeCrypto, VOCABULARY, [PIECES])],
+  ["has no flow control", () => nonceOf(nodeCrypto, VOCABULARY, [ENCRYPTS])],
+  ["lacks a required type", () => nonceOf(nodeCrypto, new Set([...VOCABULARY].filter((type) => type !== "SUMMARY")))],
+];
+
 describe("message type negotiation between two replicas", () => {
   test.each([
-    ["this release", "this release", thisRelease, thisRelease, VOCABULARY],
-    ["this release", "the first release", thisRelease, firstRelease, FIRST_VOCABULARY],
-    ["the first release", "this release", firstRelease, thisRelease, FIRST_VOCABULARY],
-  ])("yields the types that both ends support when %s dials %s", (_one, _other, dials, listens, expected) => {
-    const { dialler, listener } = shake([dials, listens]);
-    expect(vocabularyOf(dialler)).toEqual(expected);
-    expect(vocabularyOf(listener)).toEqual(expected);
+    ["this release", VOCABULARY],
+    ["the last release", REQUIRED_VOCABULARY],
+  ])("yields the types that both ends support with a peer on %s", (_, theirs) => {
+    const { dialler, listener } = shake([() => nonceOf(nodeCrypto, theirs), thisRelease]);
+    expect([vocabularyOf(dialler), vocabularyOf(listener)]).toEqual([theirs, theirs]);
   });
 
-  test("excludes in both directions a type that one end lacks", () => {
-    const between = new Set([...VOCABULARY].filter((type) => type !== "HAVE"));
-    const { dialler, listener } = shake([() => nonceOf(nodeCrypto, between), thisRelease]);
-    expect(vocabularyOf(dialler)).toEqual(between);
-    expect(vocabularyOf(listener)).toEqual(between);
+  test.each(OLD_NONCES)("ends without an answer if the dialler %s", (_, old) => {
+    expect(shake([old, thisRelease])).toEqual({ dialler: undefined, listener: TOO_OLD });
   });
 
-  test("enables encryption if and only if both ends support it", () => {
-    const before = (): Uint8Array => nonceOf(nodeCrypto, VOCABULARY, { encrypts: false });
-    const releases = [firstRelease, before, thisRelease];
-    for (const dials of releases) {
-      for (const listens of releases) {
-        const encrypted = dials === thisRelease && listens === thisRelease;
-        for (const end of Object.values(shake([dials, listens]))) {
-          expect(end.type === "done" && end.cipher.encrypts).toBe(encrypted);
-        }
-      }
-    }
+  test.each(OLD_NONCES)("ends before the dialler's PROOF if the listener %s", (_, old) => {
+    const age = (hello: Uint8Array): void => hello.set(old(), hello.length - NONCE_BYTES);
+    const { dialler, listener } = shake([thisRelease, thisRelease], undefined, age);
+    expect([dialler, listener.type]).toEqual([TOO_OLD, "send"]);
   });
 
-  test("fails with LINK_MAC if a man in the middle adds or removes a type", () => {
-    for (const [from, to] of [
-      [thisRelease, firstRelease],
-      [firstRelease, thisRelease],
-      [thisRelease, () => nonceOf(nodeCrypto, FIRST_VOCABULARY)],
-    ] as const) {
-      const ends = shake([from, thisRelease], (hello) => hello.set(to(), hello.length - NONCE_BYTES));
-      expect(ends).toEqual({
-        dialler: { type: "fault", code: "LINK_MAC" },
-        listener: { type: "fault", code: "LINK_MAC" },
-      });
-    }
+  test("fails with LINK_MAC if a man in the middle replaces a nonce", () => {
+    const ends = shake([thisRelease, thisRelease], (hello) => hello.set(thisRelease(), hello.length - NONCE_BYTES));
+    expect(ends).toEqual({
+      dialler: { type: "fault", code: "LINK_MAC" },
+      listener: { type: "fault", code: "LINK_MAC" },
+    });
   });
 
-  test("uses fresh nonces, and assumes a fixed set of 22 message types for a peer on the first release", () => {
+  test("uses fresh nonces, and requires the types of the last release", () => {
     expect(sameBytes(thisRelease(), thisRelease())).toBe(false);
-    expect(FIRST_VOCABULARY.size).toBe(22);
-  });
-
-  test("lets a replica send a message only to peers that support its type", () => {
-    const heard: number[] = [];
-    const links = {
-      knows: (peer, type) => peer !== 2 && type === "ASK",
-      send: (peer) => heard.push(peer),
-    } as Partial<Links>;
-    const ask: Message = { type: "ASK", view: 0, regency: 0 };
-    say(links as Links, [1, 2, 3], ask);
-    expect(heard.splice(0)).toEqual([1, 3]);
-    say(links as Links, [1, 2, 3], { type: "FETCH_LINKS", view: 0, regency: 0 });
-    expect(heard).toEqual([1, 2, 3]);
+    expect(Math.max(...[...REQUIRED_VOCABULARY].map((type) => MESSAGE_NUMBERS[type]))).toBe(34);
   });
 });

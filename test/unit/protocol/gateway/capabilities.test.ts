@@ -8,7 +8,6 @@ import { hex } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import {
   encodeAddresses,
-  encodeCapabilities,
   encodeFetchLinks,
   encodeLeader,
   encodeLinks,
@@ -20,26 +19,18 @@ import {
 import { decodeClientFrame, decodeGatewayFrame } from "../../../../protocol/gateway/client-frames.ts";
 
 test.each([
-  ["ASK_ADDRESSES", "ffffffff", { type: "ADDRESSES", list: null }],
-  ["ASK_LEADER", "fffffffe", { type: "LEADER", hint: null }],
-  ["CAN_LARGE_ANSWERS", "fffffffc", { type: "UNKNOWN_CAPABILITY" }],
-  ["CAN_GCM", "fffffffb", { type: "UNKNOWN_CAPABILITY" }],
-  ["PING", "fffffffa", { type: "PONG", serves: null }],
-  ["BLIND_PING", "fffffff9", { type: "PONG", serves: null }],
-  ["CAN_LARGE_VALUES", "fffffff0", { type: "UNKNOWN_CAPABILITY" }],
-  [
-    "ASK_CAPABILITIES",
-    "ffffffef",
-    { type: "CAPABILITIES", sealedRequests: false, largeRequests: false, uploadGrants: false },
-  ],
-] as const)(
-  "the client control frame %s keeps its wire code 0x%s, and an older gateway's empty reply decodes as unsupported",
-  (type, number, answer) => {
-    expect(hex(encodeSignal(type))).toBe(`13${number}`);
-    expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
-    expect(decodeGatewayFrame(Buffer.from(`04${number}00`, "hex"))).toEqual(answer);
-  },
-);
+  ["ASK_ADDRESSES", "ffffffff"],
+  ["ASK_LEADER", "fffffffe"],
+  ["CAN_LARGE_ANSWERS", "fffffffc"],
+  ["CAN_GCM", "fffffffb"],
+  ["PING", "fffffffa"],
+  ["BLIND_PING", "fffffff9"],
+  ["CAN_LARGE_VALUES", "fffffff0"],
+  ["ASK_CAPABILITIES", "ffffffef"],
+] as const)("the client control frame %s keeps its wire code 0x%s", (type, number) => {
+  expect(hex(encodeSignal(type))).toBe(`13${number}`);
+  expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
+});
 
 const HINT = { view: 1, regency: 2, collects: true, direct: false, full: false };
 
@@ -58,12 +49,6 @@ test.each<[string, string, Uint8Array, SignalAnswer]>([
   ],
   ["reply to PING", "04fffffffa010000000101", encodePong("PING", true), { type: "PONG", serves: true }],
   ["reply to BLIND_PING", "04fffffff9010000000100", encodePong("BLIND_PING", false), { type: "PONG", serves: false }],
-  [
-    "list of capabilities",
-    "04ffffffef010000000101",
-    encodeCapabilities({ sealedRequests: true, largeRequests: false, uploadGrants: false }),
-    { type: "CAPABILITIES", sealedRequests: true, largeRequests: false, uploadGrants: false },
-  ],
   [
     "announcement of a large frame",
     "04fffffff8010000000400004001",

@@ -258,9 +258,8 @@ describe("a revision with more changes than fit in a watch notification", () => 
     };
   }
 
-  test("gets an oversized notification of its own if the client accepts large answers", () => {
+  test("gets an oversized notification of its own", () => {
     largeHistory();
-    reader.acceptsLargeAnswers = true;
     const sequence = replica.watch(reader);
     replica.settle(1_000);
     const answers = reader.reports(sequence).map(({ after, upTo, changes }) => [after, upTo, changes.length]);
@@ -269,15 +268,6 @@ describe("a revision with more changes than fit in a watch notification", () => 
       [1, 2, LARGE],
       [2, 3, 1],
     ]);
-  });
-
-  test("ends the watch as compacted if the client is too old to accept large answers", () => {
-    largeHistory();
-    const sequence = replica.watch(reader);
-    replica.settle(1_000);
-    expect(reader.reports(sequence).map(({ upTo }) => upTo)).toEqual([1]);
-    expect(reader.results.at(-1)).toEqual({ type: "compacted", oldest: 2 });
-    expect(replica.watches.count).toBe(0);
   });
 });
 

@@ -1,7 +1,9 @@
 /** The SDK on top of one executor, without a network. */
 import type { BytesKv } from "../../../../cli/cluster/session.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
 import { bytes } from "../../../../client/base/codecs.ts";
 import { Kv } from "../../../../client/kv/kv.ts";
+import { partsOf } from "../../../../client/kv/kv-parts.ts";
 import type { ServiceProxy } from "../../../../client/session/service-proxy.ts";
 import { bytesOf, hex } from "../../../../protocol/base/bytes.ts";
 import { decodeResults } from "../../../../protocol/store/commands.ts";
@@ -19,5 +21,11 @@ export function clientOf(cluster: Shared, label: string): BytesKv {
     floor: { revision: 0, compare() {}, raise() {} },
     ...{ invokeUnordered: invoke, invokeUnorderedHashed: invoke, invokeOrderedHashed: invoke },
   };
-  return new Kv(service as unknown as ServiceProxy, bytes, { orderedReads: false, consistency: "linearizable" });
+  return new Kv(
+    partsOf(service as unknown as ServiceProxy, bytes, {
+      clock: systemClock(),
+      orderedReads: false,
+      consistency: "linearizable",
+    }),
+  );
 }
