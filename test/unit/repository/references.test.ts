@@ -18,7 +18,6 @@ test("every link, anchor, path, decision, protocol section and npm script cited 
 const PAGES_WITH_RELEASES = [
   "docs/advisories.md",
   "docs/guides/etcd-api.md",
-  "docs/operating/older-releases.md",
   "docs/operating/upgrading.md",
 ];
 
@@ -38,7 +37,6 @@ test("the manual names releases only in the changelog, the advisories and the up
 /** Besides the upgrade, a reader needs an old level only to decode old data, or to know whether a fault affects him. */
 const PAGES_WITH_LEVELS = [
   "docs/advisories.md",
-  "docs/operating/older-releases.md",
   "docs/operating/upgrading.md",
   "docs/reference/receipts.md",
   "docs/reference/store-protocol.md",
