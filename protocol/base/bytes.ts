@@ -32,7 +32,9 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
 
 /** Returns the UTF-8 bytes of a string. */
 export function utf8(text: string): Uint8Array {
-  return encoder.encode(text);
+  // For a key, Node's encoder takes more than twice as long as `Buffer`. The copy has its own memory, unlike the
+  // pool's.
+  return node ? new Uint8Array(node.from(text)) : encoder.encode(text);
 }
 
 /** Decodes UTF-8 bytes, or returns `null` if they are not valid UTF-8. */
