@@ -139,7 +139,7 @@ function revokeCommand(io: Io): Command {
       helpTail({
         notes:
           "Allowed for the lease's owner, its party's main client, and clients with all rights. If the owner chose the lease id, the\n" +
-          "others must pass --owner. Keys with --ttl share their leases, so from level 12 on such a lease always needs --owner; to end one\n" +
+          "others must pass --owner. Keys with --ttl share their leases, so such a lease always needs --owner; to end one\n" +
           "key early, use kv delete.",
         json: '{"deleted":3,"revision":"17"}',
         examples: ["kv lease revoke 00000000075bcd15"],

@@ -1,12 +1,11 @@
 /** Revokes a client of the user's own party, which needs no administrators. */
 
 import { identifyService } from "../../admin/members/reported-service.ts";
-import { isVoting } from "../../admin/members/serving.ts";
 import { knownAddresses, knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
-import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 import { type BytesKv, networkOf, withKv } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
@@ -83,10 +82,7 @@ export function mayHaveOwnClients(
       const service = identifyService(sizes, reports);
       if (service !== null) resolve(service === "store");
     };
-    Promise.all(asked.map((answer) => answer.then(take))).then(() => {
-      // Reports that name no service come from a level that has no parties.
-      resolve(reports.filter(({ status }) => status && isVoting(status)).length < weakQuorumOf(sizes));
-    }, reject);
+    Promise.all(asked.map((answer) => answer.then(take))).then(() => resolve(true), reject);
   });
 }
 

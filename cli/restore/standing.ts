@@ -137,13 +137,10 @@ class Judge {
     // A client without a party reuses only its own space.
     if (this.party !== null) {
       // An inheritance is reported separately, and does not count.
-      const payerNamed = (await this.#kv.whoami()).usage.inherited
-        ? (name: string | null) => partyNamed(this.#policy.parties, name)
-        : (name: string | null) => ownerNamed(this.#policy, name);
       const writers = [...new Set(changes.flatMap(({ present }) => present?.writer ?? []))];
       const names = await Promise.all(writers.map((writer) => this.#nameOf(writer)));
       for (const [at, writer] of writers.entries())
-        if (writer !== JOINT && payerNamed(names[at] ?? null) === this.party) own.add(writer);
+        if (writer !== JOINT && partyNamed(this.#policy.parties, names[at] ?? null) === this.party) own.add(writer);
     }
     const growthOf = ({ key, value, present }: Change): number => {
       const weight = (valueBytes: number): number => weightOf({ keys: 1, keyBytes: key.length, valueBytes, leases: 0 });

@@ -102,7 +102,7 @@ export function holdsReconfiguration(crypto: Crypto, bytes: Uint8Array): boolean
   return batch !== null && !isRejection(batch) && batch.requests.some(reconfigures);
 }
 
-/** True for "QBT3" and "QBT4" batches, whose digest releases below level 5 compute incorrectly. */
+/** True for "QBT3" and "QBT4" batches, in which large requests are hashed only once. */
 export function isOutlined(bytes: Uint8Array): boolean {
   const magic = magicOf(bytes);
   return magic === OUTLINED_MAGIC || magic === TIMED_MAGIC;

@@ -6,7 +6,6 @@
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
-import { holdsUpgrade, isOutlined } from "../../protocol/ordering/batch.ts";
 import type { Certificate, HistoryProof, Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { InstanceRecord, Journal } from "../../storage/base/contract.ts";
@@ -30,16 +29,6 @@ export interface LogServerPort {
   failed(error: unknown): void;
 }
 
-/**
- * How many batches to send: a response with an UPGRADE stops before the next batch in the level 5 format ("QBT3"). A
- * release without level 5 cannot hash such a batch, so it would reject the whole response and never see the UPGRADE
- * (protocol section 9, rule 5).
- */
-function sendableCount(batches: readonly Uint8Array[]): number {
-  const outlined = batches.findIndex(isOutlined);
-  return outlined > 0 && batches.slice(0, outlined).some(holdsUpgrade) ? outlined : batches.length;
-}
-
 export interface LogSource extends Pick<LogServerPort, "place" | "holds"> {
   readonly journal: Journal;
   /** See `LOOK_AHEAD`. At most `HISTORY_BATCHES_MAX`. */
@@ -55,8 +44,7 @@ export async function historySegment(
   { from, upTo, proofUpTo = Number.POSITIVE_INFINITY }: { from: number; upTo: number; proofUpTo?: number },
 ): Promise<MessageOf<"HISTORY">> {
   const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: HISTORY_BYTES_MAX };
-  const found = await source.journal.range({ from, to: upTo, ...limits });
-  const records = found.slice(0, sendableCount(found.map((record) => record.batch)));
+  const records = await source.journal.range({ from, to: upTo, ...limits });
   const previous = await source.journal.digestAt(from - 1);
   const place = source.place();
   if (records.length === 0 || previous === null) {

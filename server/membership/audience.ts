@@ -108,8 +108,7 @@ export class Audience {
   }
 
   /**
-   * The STATUS for a removed member, from the start of the first view without it. Earlier releases retire only on a
-   * STATUS of exactly that view.
+   * The STATUS for a removed member, from the start of the first view without it.
    */
   #statusFor(to: ReplicaId, { view, link }: Removal): MessageOf<"STATUS"> {
     const known = this.#statuses.get(to);

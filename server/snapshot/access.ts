@@ -11,7 +11,7 @@ import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
 import type { SnapshotAnswer, SnapshotRequest } from "../network/admin/admin.ts";
 
-/** The limit for requests other than chunks. A backup asks for as many chunks, because older replicas allow no more. */
+/** The limit for requests other than chunks. A backup asks for as many chunks, which every replica allows. */
 export const ANSWERS_AT_ONCE = 2;
 /**
  * Chunks have their own limit, with room for two backups. While clients write, chunks are read slowly, so one backup

@@ -33,7 +33,7 @@ export async function receiptOf({ kv, cluster }: Connection, wanted: WantedVersi
   const later = type === "put" ? await unlessCompacted(kv.receipt({ key, ...last })) : null;
   if (later && verifyReceipt(later.text, { cluster }).get(key)?.modRevision === revision) return later;
   throw new Error(
-    `Revision ${revision} has no receipt: it was compacted, or predates level 6. A receipt is always available for the newest version of a key.`,
+    `Revision ${revision} has no receipt: it was compacted, or predates stamps. A receipt is always available for the newest version of a key.`,
   );
 }
 

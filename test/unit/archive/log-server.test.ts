@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, HistoryProof } from "../../../protocol/ordering/messages.ts";
 import { LogServer } from "../../../server/archive/log-server.ts";
 import { MemoryJournal } from "./fixture.ts";
@@ -59,29 +58,4 @@ describe("the proof sent with a log segment to a lagging replica", () => {
   it("is omitted if no quorum certificate is valid", async () => {
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [])).toBeNull();
   });
-});
-
-it("a log segment sent to a lagging replica ends where an UPGRADE changes the batch format to QBT3", async () => {
-  const journal = new MemoryJournal();
-  journal.grow(LAST);
-  journal.digestAt = async (instance) => journal.records[instance - 1]?.digest ?? null;
-  const port = { place: () => ({ view: 0, regency: 0 }), send() {}, holds: async () => true, failed() {} };
-  const server = new LogServer(journal, { ...port, lastFor: () => Number.POSITIVE_INFINITY });
-  journal.records = journal.records.map((record) => {
-    const { view, instance, regency, digest } = record;
-    const batch = encodeBatch({
-      instance,
-      timestampMs: 1,
-      requests: [],
-      upgrades: instance === 4,
-      outlined: instance > 5,
-    });
-    const certificate: Certificate = { view, instance, regency, digest, votes: [] };
-    return { ...record, batch, certificate };
-  });
-  const across = await server.segment(2, 8);
-  expect(across.batches).toHaveLength(4);
-  expect(placeOf(across.proof, journal)).toEqual({ instance: 6, links: 1 });
-  expect((await server.segment(5, 8)).batches).toHaveLength(4);
-  expect((await server.segment(2, 5)).batches).toHaveLength(4);
 });

@@ -22,7 +22,6 @@ const HUNG = new Promise<null>(() => undefined);
 test.for<[string, boolean, (object | null)[]]>([
   ["the store and a hung member", true, [HUNG, OTHER, STORE, STORE]],
   ["another service and a hung member", false, [HUNG, STORE, OTHER, OTHER]],
-  ["reports without a service", false, Array(4).fill({ state: "voting", level: 1, history: null })],
   ["a single report", true, [{ ...OTHER, state: "voting" }, null, null, null]],
 ])("with %s, kv client revoke asks for the party's clients: %s", async ([, asks, statuses]) => {
   const asked = statuses.map(async (status) => status as ReportedStatus | null);
