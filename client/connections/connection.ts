@@ -570,7 +570,7 @@ function faultOf({ code, reason }: ChannelClosed): ConnectionFault {
     case 0:
       return { code: "QUORUM_UNAVAILABLE", message: `cannot be reached${why}`, definite: false };
     case UNENCRYPTED.code:
-      return { code: "REFUSED", message: UNENCRYPTED.reason, definite: true };
+      return { code: "QUORUM_UNAVAILABLE", message: UNENCRYPTED.reason, definite: true };
     case CLOSE_CODES.NOT_A_CLIENT:
       if (reason === EXPIRED_REASON) return EXPIRED;
       if (["", "NOT_A_CLIENT", REVOKED_REASON].includes(reason)) return NO_GRANT;

@@ -79,6 +79,7 @@ test("a client sends nothing to replicas that cannot encrypt, and says why at on
   observer.fromClient = (frame) => (sent.push(frame) > 0 ? frame : null);
   const error = await errorOf(clock, opened(cluster, clock, { transport, timeoutMs: 60_000 }), 100);
   expect(error).toMatchObject({ code: "REFUSED", message: expect.stringContaining("cannot encrypt; install a newer") });
+  expect((error as Error).message).not.toContain("kv client grant");
   expect(sent).toEqual([]);
 });
 
