@@ -1,12 +1,11 @@
 /** `connectAdministration()` and `connectGovernance()`. They read the cluster file and the administrators' keys. */
 import { checkOptions, type Known } from "../client/base/options.ts";
 import type { Transport } from "../client/base/ports.ts";
-import { type ConnectServiceOptions, endsOf, FILE_OPTIONS, viewsFor } from "../client/connect.ts";
-import { readClusterFile, readIdentityFile } from "../client/files/identity-file.ts";
-import { wssTransport, wsTransport } from "../client/transports/transport-ws.ts";
+import { type ConnectServiceOptions, endsOf, FILE_OPTIONS } from "../client/connect.ts";
+import { readIdentityFile } from "../client/files/identity-file.ts";
+import { QuorateError } from "../protocol/base/errors.ts";
 import type { Identity } from "../protocol/crypto/identity.ts";
-import { nodeCrypto } from "../protocol/crypto/node.ts";
-import { Administration } from "./administration.ts";
+import type { Administration } from "./administration.ts";
 import type { Governance } from "./governance.ts";
 import { type AdministratorKey, type AdministratorSigner, isIdentity, usableKey } from "./signers/signer.ts";
 
@@ -25,7 +24,8 @@ export interface AdministrationConnectOptions
 export interface SignerConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
   readonly administrators: readonly (string | Identity | AdministratorSigner)[];
   /**
-   * The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file.
+   * The client key that connects if all administrators are signers. It must be allowed to read every key. Defaults to
+   * `client.key` next to the cluster file.
    */
   readonly identity?: string | Identity | undefined;
 }
@@ -53,21 +53,13 @@ export const connectAdministration: {
   call(options: SignerConnectOptions): Promise<Administration>;
 }["call"] = async (options) => {
   checkOptions("connectAdministration", options, ADMINISTRATION_OPTIONS);
-  const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
-  const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
-  const identities: AdministratorKey[] = [];
-  for (const keys of administrators)
-    identities.push(typeof keys === "string" ? await readIdentityFile(keys) : usableKey(keys));
-  const views = viewsFor(options);
-  return Administration.open({
-    cluster: file,
-    administrators: identities,
-    identity: identities.length === 0 || identities.some(isIdentity) ? undefined : (await endsOf(options)).identity,
-    crypto: nodeCrypto,
-    transport,
-    timeoutMs,
-    views,
-  });
+  const voters: AdministratorKey[] = [];
+  for (const keys of options.administrators)
+    voters.push(typeof keys === "string" ? await readIdentityFile(keys) : usableKey(keys));
+  const ends = await endsOf({ ...options, identity: voters.find(isIdentity) ?? options.identity });
+  if (voters.length === 0) throw new QuorateError("NOT_ADMINISTRATOR", "administrators must have at least one key");
+  const { Administration } = await import("./administration.ts");
+  return await Administration.open({ timeoutMs: options.timeoutMs, voters, ...ends });
 };
 
 /** Options of `connectGovernance()`. */

@@ -85,7 +85,7 @@ export async function connectService(options: ConnectServiceOptions): Promise<Se
 }
 
 /** The client saves newer views only if the caller gave `views` or `viewFile`. */
-export function viewsFor({
+function viewsFor({
   cluster,
   views,
   viewFile: keptIn,

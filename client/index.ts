@@ -26,7 +26,7 @@
  * }
  * ```
  */
-export type { Administration, GrantOptions, LeaderMove } from "../admin/administration.ts";
+export type { Administration, ChangeOptions, GrantOptions } from "../admin/administration.ts";
 export type * from "../admin/ballots/proposal-info.ts";
 export {
   type AdministrationConnectOptions,
@@ -36,15 +36,16 @@ export {
   type SignerConnectOptions,
 } from "../admin/connect.ts";
 export type { Governance } from "../admin/governance.ts";
-export type { JointChange } from "../admin/joint-steps.ts";
 export type { ChangeLog, LoggedChange } from "../admin/logged-change.ts";
 export type { LogOptions } from "../admin/reads/reads.ts";
 export type { Description, RightsWords } from "../admin/review/description.ts";
 export type { PartyShare } from "../admin/review/parties.ts";
 export type { Finding, Review } from "../admin/review/review.ts";
 export type { KeyName } from "../admin/review/standard-steps.ts";
+export type { JointChange } from "../admin/route/joint-steps.ts";
+export type { LeaderMove } from "../admin/route/leader-move.ts";
+export type { GrantedRights, JoiningParty, ProposedChange } from "../admin/route/steps.ts";
 export type { AdministratorSigner, SignContext } from "../admin/signers/signer.ts";
-export type { JoiningParty, ProposedChange } from "../admin/steps.ts";
 export type { ClientList, ClientRights, EffectiveRights } from "./base/client-rights.ts";
 export type { CallTrace } from "./base/tracing.ts";
 export { type ConnectOptions, type ConnectServiceOptions, connect, connectService, newIdentity } from "./connect.ts";

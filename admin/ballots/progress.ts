@@ -7,7 +7,6 @@ import type { ClientList } from "../../client/base/client-rights.ts";
 import { quoted, timeText } from "../../client/base/text.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
@@ -18,7 +17,7 @@ import type { Outcome } from "../reads/reads.ts";
 import { partyOfKey } from "../review/parties.ts";
 import type { ProposalInfo, StepInfo } from "./proposal-info.ts";
 
-const WAITING: StepInfo = { state: "waiting", reason: null };
+export const WAITING: StepInfo = { state: "waiting", reason: null };
 export const DONE: StepInfo = { state: "done", reason: null };
 
 export interface Facts {
@@ -89,9 +88,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
     case "refused":
       return voided(`the cluster refused it: ${quoted(outcome.message)}`);
     case "overtaken":
-      return voided(
-        facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change to the same subject was executed first",
-      );
+      return voided(LATER_CHANGE);
     case "forgotten":
       if (level !== null) return voided(LATER_CHANGE);
       return {
@@ -103,7 +100,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
   }
 }
 
-const LATER_CHANGE = "a newer change was executed first, which below level 6 voids all older ones";
+const LATER_CHANGE = "a later change to the same subject was executed first";
 
 /** The state of a membership step. It is also done if another proposal produced the same view. */
 function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
@@ -129,7 +126,7 @@ function isInForce({ type, body }: Step, rights: Rights): boolean {
   return type === "revoke" ? !rights.clients.has(hex(body)) : rights.grants.has(latin1(splitGrant(body).grant));
 }
 
-function voided(reason: string): StepInfo {
+export function voided(reason: string): StepInfo {
   return { state: "void", reason };
 }
 

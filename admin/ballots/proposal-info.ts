@@ -8,10 +8,10 @@ import type { Finding, Review } from "../review/review.ts";
  * - `partly-done`: some steps are done. The others need `finish`, and more approvals if the administrators have
  *   changed.
  * - `done`: all steps are executed, or their effect is already in place.
- * - `void`: a step can never be executed. Others may be done, or stay executable until it expires.
+ * - `void`: a step can no longer be executed. Others may be done, or stay executable until it expires.
  * - `expired`: its validity period has ended. Some steps may be done.
  * - `superseded`: it was approved, and a later change has been made since. The cluster does not remember whether it was
- *   executed before that. This is usual below level 6, which keeps no record.
+ *   executed before that.
  */
 export type ProposalState = "pending" | "approved" | "partly-done" | "done" | "void" | "expired" | "superseded";
 
@@ -65,10 +65,16 @@ export interface FinishOptions extends CallOptions {
   readonly waitMs?: number | undefined;
   readonly onProgress?: ((progress: FinishProgress) => void) | undefined;
   /**
-   * @internal Receives the warnings about absent members just before each membership change. Throw to cancel the
-   *   change.
+   * Accepts the `risks` of the review, such as steps that `kv` does not write, and a change that would stop the
+   * cluster.
    */
-  readonly beforeViewChange?: ((warnings: readonly Finding[]) => Promise<void>) | undefined;
+  readonly force?: boolean | undefined;
+  /** For a change of the level: at most f stopped replicas, which will be restarted with the new release. */
+  readonly without?: readonly number[] | undefined;
+  /** @internal The risks of the review, if this call has had one. */
+  readonly shown?: readonly Finding[] | undefined;
+  /** @internal Receives the findings about absent members just before each step that they concern. */
+  readonly onFindings?: ((findings: readonly Finding[]) => void) | undefined;
 }
 
 /** Options of the calls that add approvals. */
@@ -79,8 +85,6 @@ export interface PostOptions extends FinishOptions {
 
 /** Options of `Governance.approve`. */
 export interface ApproveOptions extends PostOptions {
-  /** Accepts the `risks` of the review, such as steps that `kv` does not write. */
-  readonly force?: boolean | undefined;
   /** Called after the review, and before anything is signed. To cancel, throw, or return false for ABORTED. */
   readonly confirm?: ((review: Review) => unknown) | undefined;
 }
@@ -91,15 +95,10 @@ export interface ProposeOptions extends ApproveOptions {
   readonly note?: string | undefined;
   /** Milliseconds until the proposal expires: 7 days by default, and at most 30 days. */
   readonly validMs?: number | undefined;
-  /**
-   * Accepts that clients whose SDK does not support level 6 cannot follow a join. Needed only for clusters created by
-   * `kv init`.
-   */
-  readonly dropOldClients?: boolean | undefined;
 }
 
 /** Options of `Governance.import`. */
-export interface ImportOptions extends PostOptions {
+export interface ImportOptions extends ApproveOptions {
   /** The name of the file, for error messages. */
   readonly name?: string | undefined;
 }

@@ -4,7 +4,7 @@ import { timeText } from "../../client/base/text.ts";
 import type { Session, WaitOptions } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Ballot } from "../../protocol/governance/ballot.ts";
-import { type Proposal, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
+import { type Proposal, proposalId, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import type { Statement } from "../../protocol/ordering/administration.ts";
 import { type AbsenceSources, warningsBefore } from "../reads/absence.ts";
 import { asUnknown, readPresent } from "../reads/read-present.ts";
@@ -13,29 +13,46 @@ import { administers } from "../review/parties.ts";
 import type { Present } from "../review/present.ts";
 import { type Finding, type ReviewContext, reviewOf } from "../review/review.ts";
 import type { BallotBox } from "./ballot-box.ts";
+import { readDoom } from "./doomed-steps.ts";
 import { executableSteps, isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
 import type { ProposalInfo, StepInfo, Voter } from "./proposal-info.ts";
 import type { Tallies, Tally } from "./tally.ts";
 
 const READ_TIMEOUT_MS = 10_000;
 
-export type SurveyedContext = ReviewContext & Pick<Survey, "level" | "highest">;
-
 export interface Sources extends AbsenceSources {
   readonly session: Pick<Session, "chain" | "clusterMs">;
   readonly box: Pick<BallotBox, "read">;
   readonly reads: GovernanceReads;
   readonly tallies: Tallies;
-  /** True if the parties founded the cluster together. */
-  readonly chartered: boolean;
+}
+
+interface Progress {
+  readonly level: number;
+  readonly highest: number;
+  readonly steps: StepInfo[][];
 }
 
 /** The state of each step of these proposals. Also advances the session to the current view. */
 export async function progressOf(
+  sources: Sources,
+  proposals: readonly Proposal[],
+  wait: WaitOptions,
+): Promise<Progress> {
+  const first = await outcomesOf(sources, proposals, wait);
+  const limited = { ...wait, timeoutMs: Math.min(wait.timeoutMs, READ_TIMEOUT_MS) };
+  const doom = await readDoom(sources, { proposals, steps: first.steps }, limited).catch(asUnknown);
+  if (doom === null) return first;
+  // A step that was executed meanwhile has outdated its own conditions.
+  const progress = await outcomesOf(sources, proposals, wait);
+  return { ...progress, steps: progress.steps.map(doom) };
+}
+
+async function outcomesOf(
   { reads, session }: Sources,
   proposals: readonly Proposal[],
   wait: WaitOptions,
-): Promise<{ level: number; highest: number; steps: StepInfo[][] }> {
+): Promise<Progress> {
   const statements = proposals.flatMap(statementsOf);
   const { level, highest, statements: all } = await reads.standing(statements, wait);
   const needed = statements.some((statement, index) => needsRights(statement, all[index] as Outcome));
@@ -98,13 +115,15 @@ export class Survey {
 
   /**
    * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it
-   * is slow, since with replicas of earlier releases a party can delay it. Steps without a number are new.
+   * is slow. `brief` reads only which members are running. Steps without a number are new.
    */
   async look(
     steps: readonly (Step & { readonly number?: number })[],
     wait: WaitOptions,
-    { required = false } = {},
+    { required = false, brief = false } = {},
   ): Promise<void> {
+    this.absence = await warningsBefore(this.#sources, steps);
+    if (brief) return;
     const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, READ_TIMEOUT_MS);
     const { clusterMs } = this.#sources.session;
     const ageMs = Math.max(0, ...steps.map(({ number = Infinity }) => clusterMs - number / 1_000));
@@ -116,11 +135,16 @@ export class Survey {
       if (required) throw error;
       return asUnknown(error);
     });
-    this.absence = await warningsBefore(this.#sources, steps);
   }
 
   stepsOf({ id }: Tally): readonly StepInfo[] {
     return this.#steps.get(id) ?? [];
+  }
+
+  /** Undefined if the proposal has no posted ballots. */
+  statesOf(proposal: Proposal): readonly StepInfo[] | undefined {
+    const { crypto, session } = this.#sources;
+    return this.#steps.get(proposalId(crypto, session.chain.newest.cluster, proposal));
   }
 
   remainingSteps(tally: Tally): Statement[] {
@@ -128,8 +152,8 @@ export class Survey {
   }
 
   /** `rivals: false` skips the slow comparison with all other proposals. */
-  reviewContext({ rivals } = { rivals: true }): SurveyedContext {
-    const { crypto, session, chartered } = this.#sources;
+  reviewContext({ rivals } = { rivals: true }): ReviewContext {
+    const { crypto, session } = this.#sources;
     const pending = (rivals ? this.tallies : [])
       .filter((tally) => executableSteps(tally.proposal, this.stepsOf(tally), session.clusterMs).length > 0)
       .map((tally) => ({
@@ -139,9 +163,9 @@ export class Survey {
         isVoid: !isOpen(this.stateOf(tally)),
         done: this.stepsOf(tally).map(({ state }) => state === "done"),
       }));
-    const { names, level, highest, present, absence } = this;
+    const { names, level, present, absence } = this;
     const { chain, clusterMs: nowMs } = session;
-    return { crypto, chain, names, nowMs, level, highest, chartered, pending, present, absence };
+    return { crypto, chain, names, nowMs, level, pending, present, absence };
   }
 
   stateOf(tally: Tally, steps = this.stepsOf(tally)): Pick<ProposalInfo, "state" | "reason"> {
@@ -153,7 +177,8 @@ export class Survey {
   infoOf(tally: Tally, { steps = this.stepsOf(tally), rivals = true } = {}): ProposalInfo {
     const state = this.stateOf(tally, steps);
     const context = this.reviewContext({ rivals: rivals && isOpen(state) });
-    const review = reviewOf(tally.proposal, { ...context, isOverview: this.present === undefined });
+    const done = steps.map(({ state }) => state === "done");
+    const review = reviewOf(tally.proposal, { ...context, done, isOverview: this.present === undefined });
     const left = executableSteps(tally.proposal, steps, context.nowMs);
     const text = `until ${timeText(review.notAfterMs)}, these steps can still be executed by anyone who collects enough signatures, including those already given: ${left.join(", ")}`;
     const warnings = left.length > 0 ? [{ code: "STILL_EXECUTABLE", text }] : [];

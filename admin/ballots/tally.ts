@@ -10,7 +10,7 @@ import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Approval, approvalIn, type Ballot, signsEveryStep } from "../../protocol/governance/ballot.ts";
-import type { Proposal } from "../../protocol/governance/proposal.ts";
+import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import type { SignedStatement, Statement } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { administers } from "../review/parties.ts";
@@ -23,6 +23,17 @@ export interface Tally {
   readonly proposal: Proposal;
   readonly approvals: readonly Ballot[];
   readonly rejections: readonly Ballot[];
+}
+
+/** A change with its signatures. */
+export interface Approved {
+  /** The proposal's id in hex; null if its approvals are not posted, so that nobody else can finish it. */
+  readonly id: string | null;
+  readonly proposal: Proposal;
+  /** How many administrators of `view` have approved. */
+  count(view: View): number;
+  /** Null if too few administrators of `view` have signed the step. */
+  signed(view: View, index: number): SignedStatement | null;
 }
 
 /** Reads and verifies the content of each ballot at most once. */
@@ -99,20 +110,30 @@ export class Tallies {
     return isRejection(approval) && approval.code === "PROPOSAL_UNKNOWN";
   }
 
+  approved(tally: Tally): Approved {
+    return {
+      id: hex(tally.id),
+      proposal: tally.proposal,
+      count: (view) => tally.approvals.filter(({ administrator }) => administers(view, administrator)).length,
+      signed: (view, index) => this.#signed(view, tally, index),
+    };
+  }
+
   /**
-   * Attaches the signatures that `view` needs, or returns null if there are too few. Former administrators' signatures
-   * would invalidate the statement.
+   * Attaches the signatures that `view` needs to a step, or returns null if there are too few. Former administrators'
+   * signatures would invalidate the statement.
    */
-  signed(view: View, { approvals }: Tally, step: { index: number; statement: Statement }): SignedStatement | null {
+  #signed(view: View, { proposal, approvals }: Tally, index: number): SignedStatement | null {
     const signatures = approvals
       .filter((ballot) => administers(view, ballot.administrator) && this.isSound(ballot))
       .map((ballot) => {
         const { signatures } = this.#contentOf(ballot) as Approval;
-        return { key: ballot.administrator, signature: signatures[step.index] as Uint8Array };
+        return { key: ballot.administrator, signature: signatures[index] as Uint8Array };
       })
       .sort((a, b) => (latin1(a.key) < latin1(b.key) ? -1 : 1))
       .slice(0, view.administratorThreshold);
-    return signatures.length < view.administratorThreshold ? null : { ...step.statement, signatures };
+    const statement = statementsOf(proposal)[index] as Statement;
+    return signatures.length < view.administratorThreshold ? null : { ...statement, signatures };
   }
 
   #tally(view: View, ballots: readonly Ballot[], counts: (approval: Ballot) => boolean): Tally | null {

@@ -10,9 +10,8 @@ import type { Session } from "../../client/session/session.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import { notAdministrators } from "./statements.ts";
 
 export interface AdminSessionOptions {
   readonly cluster: ClusterFile;
@@ -43,11 +42,10 @@ interface ViewChecks {
  */
 export async function openAdminSession(
   options: AdminSessionOptions,
-  identity: Identity | undefined,
+  identity: Identity,
   { suffices, requireKeys }: ViewChecks = {},
 ): Promise<AdminSession> {
-  const { crypto, clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
-  if (!identity) throw notAdministrators(clusterOf(crypto, options.cluster).view, []);
+  const { clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
   const session = await openSession({ ...options, clock, identity, administers: true });
   try {
     await session.ready({ timeoutMs });

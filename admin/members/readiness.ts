@@ -15,7 +15,7 @@ import type { Ready } from "../../protocol/membership/reconfiguration.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
 import type { MemberRequest } from "./member-requests.ts";
 
-const WAIT_MS = 10 * 60_000;
+export const READY_WAIT_MS = 10 * 60_000;
 const POLL_MS = 500;
 const POLL_EVERY_MS = 5_000;
 const LIMITS = { timeoutMs: 2_000, bytesMax: 64 * 1024 };
@@ -44,7 +44,7 @@ export interface ReadinessOptions {
   readonly clock: Clock;
   readonly ask: AskMember;
   /** The fetch progress that the replica reports, or null. */
-  readonly howFar?: (at: Member) => Promise<string | null>;
+  readonly howFar?: ((at: Member) => Promise<string | null>) | undefined;
   /**
    * Called repeatedly, because the view may change. @throws QuorateError REFUSED if the change has become impossible
    */
@@ -60,7 +60,7 @@ export interface ReadinessOptions {
 
 /** @throws QuorateError TIMEOUT with the replica's last answer; REFUSED, ABORTED */
 export async function readiness(options: ReadinessOptions): Promise<Ready> {
-  const { clock, waitMs = WAIT_MS, signal } = options;
+  const { clock, waitMs = READY_WAIT_MS, signal } = options;
   const end = clock.monotonicMs() + waitMs;
   let joining = await invited(options);
   let polledAt = clock.monotonicMs();

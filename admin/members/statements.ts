@@ -4,7 +4,9 @@ import { unexpected } from "../../client/base/results.ts";
 import type { Session, WaitOptions } from "../../client/session/session.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
 import { parseRefusalCode } from "../../protocol/membership/next-view.ts";
 import { addressIn, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import {
@@ -12,8 +14,15 @@ import {
   decodeAdministrationResult,
   encodeSignedStatement,
   type SignedStatement,
+  signStatement,
 } from "../../protocol/ordering/administration.ts";
+import { decodeListingPage } from "../../protocol/ordering/grants.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import { type AdministratorKey, signWith } from "../signers/signer.ts";
+
+/** Higher than every client's id, so that a LIST from here has no clients. */
+const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
+const LIST_VALID_MS = 60_000;
 
 /** A statement's number is the time in microseconds, and above the `highest` that is known to be used. */
 export function nextNumber(nowMs: number, highest = 0): number {
@@ -64,7 +73,7 @@ export function notAdministrators(
 export async function submitStatement(
   session: Session,
   signed: SignedStatement,
-  wait: WaitOptions,
+  { timeoutMs, signal }: WaitOptions,
 ): Promise<Exclude<AdministrationResult, { type: "refused" | "overtaken" }>> {
   const counted = (error: unknown): unknown => {
     if (!(error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR")) return error;
@@ -72,9 +81,11 @@ export async function submitStatement(
     return notAdministrators(session.chain.newest, keys, error);
   };
   const movesTo = signed.type === "reconfigure" ? addressIn(decodeReconfiguration(signed.body).change) : null;
-  const bytes = await session.administer(encodeSignedStatement(signed), wait, movesTo).catch((error: unknown) => {
-    throw counted(error);
-  });
+  const bytes = await session
+    .administer(encodeSignedStatement(signed), { timeoutMs, signal }, movesTo)
+    .catch((error: unknown) => {
+      throw counted(error);
+    });
   const result = decoded(() => decodeAdministrationResult(bytes));
   if (isRejection(result)) throw unexpected(`an unreadable result (${result.code})`);
   switch (result.type) {
@@ -93,4 +104,19 @@ export async function submitStatement(
     default:
       return assertNever(result);
   }
+}
+
+/** The highest number that is used up. @throws the errors of `submitStatement` */
+export async function readHighest(
+  session: Session,
+  { crypto, keys }: { readonly crypto: Crypto; readonly keys: readonly AdministratorKey[] },
+  wait: WaitOptions,
+): Promise<number> {
+  const notAfterMs = Math.ceil(session.clusterMs + wait.timeoutMs + LIST_VALID_MS);
+  const list = { ...encodeStep("list", LAST_ID), number: 0, notAfterMs };
+  const signed = await signWith(crypto, keys, (by) => signStatement(session.chain.newest.cluster, list, by));
+  const result = await submitStatement(session, signed, wait);
+  const page = result.type === "listed" ? decoded(() => decodeListingPage(result.page)) : null;
+  if (page === null || isRejection(page)) throw unexpected("an unreadable list");
+  return page.number;
 }

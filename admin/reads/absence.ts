@@ -38,7 +38,7 @@ export interface AbsenceSources {
   /** The user's timeout, which extends the wait for a status. */
   readonly statusTimeoutMs?: number | undefined;
   /** Also tries the admin port. */
-  readonly askAnyPort?: (member: Member, timeoutMs: number) => Promise<ReportedStatus | null>;
+  readonly anyPort?: { status(member: Member, timeoutMs: number): Promise<ReportedStatus | null> } | undefined;
 }
 
 interface Absence {
@@ -58,6 +58,14 @@ function statusRequestOf({ statusTimeoutMs = 0 }: AbsenceSources): typeof STATUS
 
 export function statusIn(answer: MemberAnswer): ReportedStatus | null {
   return answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
+}
+
+/** Null if the member does not answer. A restored cluster often has the addresses of the old one. */
+export async function statusOf(sources: AbsenceSources, member: Member): Promise<ReportedStatus | null> {
+  const request = statusRequestOf(sources);
+  const status = await (sources.anyPort?.status(member, request.timeoutMs) ??
+    sources.members.ask(member, request).then(statusIn));
+  return status?.cluster === hex(sources.known().chain.genesis.cluster) ? status : null;
 }
 
 /** The check of any steps. Steps that are `signed` are about to be sent. */
@@ -240,7 +248,7 @@ async function whyNotJoining(sources: AbsenceSources, member: Member, notes: Fin
   const absence = await examine(sources, member, judgeJoiner, JOINER_POLLS);
   if (!absence?.isSilent) return absence;
   const ask = async (): Promise<MemberAnswer> => {
-    const status = await sources.askAnyPort?.(member, statusRequestOf(sources).timeoutMs);
+    const status = await sources.anyPort?.status(member, statusRequestOf(sources).timeoutMs);
     return status
       ? { problem: null, status: 200, body: utf8(JSON.stringify(status)) }
       : { problem: "", cause: "timeout" };

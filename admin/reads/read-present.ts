@@ -18,8 +18,6 @@ import { transitionOf } from "../review/after-steps.ts";
 import type { ClusterUsage } from "../review/consequences.ts";
 import type { PresentHistory } from "../review/effects/history.ts";
 import { rangesOfOwners } from "../review/effects/owners.ts";
-import { predictUsage } from "../review/effects/usage.ts";
-import type { Finding } from "../review/finding.ts";
 import {
   concernsAccess,
   concernsHistory,
@@ -78,13 +76,15 @@ export async function readPresent(
         steps.filter(({ type }) => type === "grant"),
       );
   const addsClient = granted.some((key) => !access.clients.some(({ id, state }) => id === key && state !== "revoked"));
-  const mayBeBarred = granted.length > 0 && level >= SINCE.partyAccess;
+  const mayBeBarred = granted.length > 0;
   const logAgeMs = mayRevoke ? REMOVAL_AGE_MS_MAX : Math.min(ageMs + PROPOSAL_AHEAD_MS_MAX, REMOVAL_AGE_MS_MAX);
   const [page, usage, history, log, maxClients] = await Promise.all([
     isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
     concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
     steps.some(concernsHistory) ? readHistory(sources) : undefined,
-    mayRevoke || mayBeBarred ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, logAgeMs) : undefined,
+    mayRevoke || mayBeBarred || steps.some(concernsHistory)
+      ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, logAgeMs)
+      : undefined,
     addsClient ? readClientLimit(sources) : undefined,
   ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
@@ -94,6 +94,9 @@ export async function readPresent(
     history,
     maxClients,
     removals: log?.entries.flatMap((entry) => removalIn(entry) ?? []),
+    retentionSetMs: log?.entries.find(
+      ({ statement, result }) => statement.type === "history" && result.type === "executed",
+    )?.timestampMs,
     rulePrefixes: page?.rules.map(latin1) ?? [],
     of: (range) => found.get(idOf(range)),
     keysOf: (client) => page?.keysOfClients[named.indexOf(client)] ?? 0,
@@ -147,18 +150,4 @@ function readClientLimit({ known, members }: StatusSources): Promise<number | nu
     };
     Promise.all(view.members.map(ask)).then(() => resolve(null), reject);
   });
-}
-
-/** For steps that get no review. @throws QuorateError the errors of `equalAnswer` */
-export async function readUsageWarnings(
-  sources: PresentSources,
-  steps: readonly Step[],
-  wait: CallOptions,
-): Promise<Finding[]> {
-  if (!concernsUsage(steps, SINCE.rules)) return [];
-  const { crypto, reads } = sources;
-  const { state } = await reads.access(wait);
-  if (!state || state.level < SINCE.rules) return [];
-  const usage = await readUsage(sources, namedClientsIn(crypto, steps), wait);
-  return usage ? predictUsage(transitionOf(crypto, state, steps), steps, usage).warnings : [];
 }

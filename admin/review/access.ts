@@ -11,9 +11,10 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
-import type { Step } from "../../protocol/governance/proposal.ts";
+import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
 import { bars, type Removal, subjectOf } from "../../protocol/governance/record.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
+import type { Finding } from "./finding.ts";
 import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
 import { type PendingProposal, proposalText } from "./rivals.ts";
 
@@ -56,6 +57,7 @@ export interface Reviewed {
   readonly before: NamedView;
   readonly after: NamedView;
   readonly level: number | null;
+  readonly nowMs: number;
   readonly others: readonly PendingProposal[];
   readonly present: (ClientList & { readonly removals?: readonly Removal[] | undefined }) | null | undefined;
 }
@@ -78,34 +80,42 @@ export function revokingNames(crypto: Crypto, { number, steps, before, present }
   });
 }
 
-export function accessWarnings(crypto: Crypto, { steps, before, after, level, others, present }: Reviewed): string[] {
+export function accessWarnings(
+  crypto: Crypto,
+  { steps, before, after, level, nowMs, others, present }: Reviewed,
+): Finding[] {
   const changesIn = (list: readonly Step[]): AccessChange[] =>
     list.flatMap((step) => accessChangeOf(crypto, step) ?? []);
   const changes = changesIn(steps);
-  const isolates = (level ?? SINCE.partyAccess) >= SINCE.partyAccess;
   const [revoked, granted] = [revokedParties(changes), grantedParties(changes, before)];
   const staying = partiesIn(after);
   const unrevoked = partiesIn(before).filter((party) => !staying.includes(party) && !revoked.includes(party));
-  const advice = isolates ? "" : "; at level 7 or higher, removing a party revokes its clients (kv view upgrade)";
-  return [
+  // A removal bars every grant that is dated before its execution, unless the grant's proposal exempts its client.
+  const outlivesRemoval = ({ number }: Proposal, theirs: readonly AccessChange[], party: string): boolean =>
+    number > nowMs * 1_000 || ((level ?? 0) < SINCE.departures && revokedParties(theirs).includes(party));
+  const keeping = [
     ...(present?.open ? [] : unrevoked).map(
-      (party) =>
-        `${party} is leaving, but only the clients that this proposal lists are revoked, so check kv client list afterwards${advice}`,
+      (party) => `${party} is leaving, but its clients keep their rights; use kv party remove, or revoke them`,
     ),
-    ...(isolates ? [...returningNames(before, after), ...unnamedSuccessors(before, after)] : []),
-    ...(isolates ? separableNames(changes, before, after) : []),
     ...others.flatMap((other) => {
       const theirs = changesIn(other.proposal.steps);
       const which = proposalText(other);
       return [
         ...grantedParties(theirs, before)
-          .filter((party) => revoked.includes(party) || unrevoked.includes(party))
-          .map((party) => `${which} grants rights to a client of ${party}; do not approve that proposal`),
-        ...revokedParties(theirs)
+          .filter((party) => revoked.includes(party) && outlivesRemoval(other.proposal, theirs, party))
+          .map((party) => `${which} could give ${party} a client after its removal; do not approve that proposal`),
+        ...revokedParties(other.isVoid ? [] : theirs)
           .filter((party) => granted.includes(party))
           .map((party) => `this grants rights to a client of ${party}, and ${which} removes that party`),
       ];
     }),
+  ];
+  return [
+    ...keeping.map((text) => ({ code: "KEEPS_ACCESS", text })),
+    ...[...returningNames(before, after), ...unnamedSuccessors(before, after)].map((text) => ({
+      code: "PARTY_ACCESS",
+      text,
+    })),
   ];
 }
 
@@ -146,20 +156,6 @@ function grantedParties(changes: readonly AccessChange[], { names }: NamedView):
     "name" in change && clients.includes(change.key) ? [change.name, names.get(change.key)] : [],
   );
   return [...new Set(all.flatMap((name) => (name ? [partyOf(name)] : [])))];
-}
-
-/** Warns of grants whose client gets its party only from a separate NAME step, which the submitter could skip. */
-function separableNames(changes: readonly AccessChange[], before: NamedView, after: NamedView): string[] {
-  return changes.flatMap((change) => {
-    if (change.type !== "grant") return [];
-    const party = partyOfKey(after.names, change.key);
-    const certain = change.name === null ? partyOfKey(before.names, change.key) : partyOf(change.name);
-    if (party === null || party === certain) return [];
-    const client = shownName(null, change.key);
-    return [
-      `client ${client} would keep its rights after ${party} is removed if the step that names it is skipped; recreate the proposal with this release, on a cluster at level 7`,
-    ];
-  });
 }
 
 /** What each step is about, in hex: a key or client id, if it has one. */

@@ -12,7 +12,7 @@ import {
   SHORTENING_SHARE,
 } from "../../protocol/governance/party-bounds.ts";
 import { ownerNamed, partyNamed, type Succession } from "../../protocol/governance/permissions.ts";
-import { PROTECTED_HISTORY_MS, quotaOfParty, type RuleKind } from "../../protocol/governance/rules.ts";
+import { PROTECTED_HISTORY_MS, quotaOfParty } from "../../protocol/governance/rules.ts";
 import { CLIENT_HOLDER, HISTORY_CUTS, type UsagePage } from "../../protocol/governance/usage-read.ts";
 import type { Finding } from "./finding.ts";
 
@@ -180,22 +180,4 @@ function unknownUsageWarnings(usage: ClusterUsage, before: Stage, after: Stage):
     const text = `these replicas cannot tell how much of the data of ${party} will count towards the quota of ${heir}; above it, ${heir} can add no data, and the history of all parties may be cut to 5 minutes`;
     return [{ code: "USAGE_UNKNOWN", text }];
   });
-}
-
-// ---- leases
-
-/** What a new rule, or another kind of rule, means for the `leased` keys under its prefix. */
-export function leasedKeysText(
-  level: number,
-  { kind, leased, more }: { readonly kind: RuleKind; readonly leased: number; readonly more: boolean },
-): string {
-  const counted = `${leased} of them ${leased === 1 ? "has" : "have"} a lease`;
-  const have = more ? "they are too many to check, so any of them may have a lease" : counted;
-  const outcome =
-    kind === "owned"
-      ? "such a key still expires if its owner holds the lease, and is otherwise rewritten without it"
-      : "such a key does not expire under this rule, but is rewritten without its lease";
-  const cost = "this counts in its writer's history, so with quotas it can cut the history of all parties to 5 minutes";
-  if (level >= SINCE.unvetoedRules) return `${have}; ${outcome}; ${cost}`;
-  return `${have}; below level ${SINCE.unvetoedRules} the rule is refused while any key has one, and afterwards ${outcome}; ${cost}`;
 }

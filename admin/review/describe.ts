@@ -183,7 +183,7 @@ function grantWords({ crypto, names, present }: DescriptionContext, body: Uint8A
 }
 
 /** @throws Malformed */
-function nameWords({ names, chain, level, later = [] }: DescriptionContext, body: Uint8Array): Words {
+function nameWords({ names, chain, later = [] }: DescriptionContext, body: Uint8Array): Words {
   const { key, name } = STATEMENTS.name.decode(body);
   const digits = hex(key);
   const seats = [chain.newest, ...later].flatMap(seatsOf).filter((seat) => seat.key === digits);
@@ -194,8 +194,7 @@ function nameWords({ names, chain, level, later = [] }: DescriptionContext, body
     name === ""
       ? `delete the name of ${role} ${whoIs(names, key)}`
       : `name ${role}: ${shownName(name, digits)}${present === name ? "" : `, whose name is ${present} now`}`;
-  const when = (level ?? SINCE.rules) < SINCE.rules ? `from level ${SINCE.rules} on, ` : "";
-  const notes = roles.length === 0 && isPartyName(name) ? [when + MAIN_CLIENT] : [];
+  const notes = roles.length === 0 && isPartyName(name) ? [MAIN_CLIENT] : [];
   return { title, fields: [field("key", digits)], notes, fault: namingFault(digits, name) };
 }
 

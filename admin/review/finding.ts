@@ -27,3 +27,21 @@ export const SOLE_CONTROL = "SOLE_CONTROL";
 
 /** Another proposal names keys or a replica that must be kept while it can be completed. */
 export const STILL_COMPLETABLE = "STILL_COMPLETABLE";
+
+/** A proposal file has other names than its proofs or the cluster. */
+export const NAMES_DIFFER = "NAMES_DIFFER";
+
+/**
+ * The findings that need `force`: the change can stop the cluster, delete history that it does not name, or shift
+ * control or access in a way that is not its purpose or could not be checked. The others are warnings: they describe
+ * what was asked for, or what the next change can undo.
+ */
+const RISKS = new Set([
+  ...[NON_STANDARD.code, "UNKNOWN_STEP", STOPS_CLUSTER, STRANDS_CLUSTER, "NO_TOLERANCE", "UNGUARDED_REMOVAL"],
+  ...[SOLE_CONTROL, "PARTY_POWER", "UNNAMED_KEY", "LOW_THRESHOLD", "COMPLETES", "KEEPS_ACCESS"],
+  ...["HISTORY_SHORTENED", "UNDOES", "PRESENT_UNKNOWN", "USAGE_UNKNOWN", NAMES_DIFFER, "HOLDERS_UNKNOWN"],
+]);
+
+export function isRisk({ code }: Finding): boolean {
+  return RISKS.has(code);
+}

@@ -5,7 +5,6 @@
 
 import { counted, formatBytes, quotedBytes } from "../../client/base/text.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import {
@@ -20,7 +19,7 @@ import {
 } from "../../protocol/governance/rules.ts";
 import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
-import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
 import { quotedKey } from "./effects/phrases.ts";
@@ -73,14 +72,6 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
     ],
     fault: meanings.find(({ fault }) => fault)?.fault ?? (isRepeated ? "it changes a key twice" : null),
   };
-}
-
-export function levelOfJointWrite(write: JointWrite): number {
-  if (write.type === "compact") return SINCE.rules;
-  if (write.conditions.some(({ target }) => target === KEY_COUNT_TARGET)) return SINCE.keyCounts;
-  const setsSuccessor = (operation: JointOperation): boolean =>
-    operation.type === "put" && latin1(operation.key).startsWith(SUCCESSOR_PREFIX);
-  return write.operations.some(setsSuccessor) ? SINCE.successors : SINCE.rules;
 }
 
 /** An unused operand is signed too, so it is shown unless empty. */
@@ -174,10 +165,8 @@ function successorWords(context: DescriptionContext, party: string, successor: s
   const fault = successorFault(party, successor);
   if (fault !== null) return { title: "set an invalid successor", fault };
   const parties = administeringParties(context.chain.newest, context.names);
-  const deleting = `below level ${SINCE.freeDeletions}, if ${successor} deletes many of these keys, quotas can shorten the history of all parties`;
   const notes = [
     `while ${party} is not a party, the keys and leases of its clients belong to ${successor}; no grant changes`,
-    ...((context.level ?? SINCE.freeDeletions) < SINCE.freeDeletions ? [deleting] : []),
     ...(context.namesUnread || parties.includes(successor) ? [] : [`there is no party ${successor} now`]),
   ];
   return { title: `make ${successor} the successor of ${party}`, notes };

@@ -3,8 +3,8 @@
  *
  * Invariants:
  * 1. A name appears only if it is proven, or signed in a step. The names in the file are claims, and are never shown.
- * 2. A claim removes no effect, key or warning. It can turn a risk into a warning.
- * 3. A seat without a proof draws a warning. A risk that only the proofs show is a warning too.
+ * 2. A claim removes no effect, key, warning or risk, except that it can make steps standard.
+ * 3. A change of seats is a risk if a seat has no proven name. So is any claim that differs from a proof.
  */
 
 import { counted, timeText } from "../../client/base/text.ts";
@@ -13,7 +13,7 @@ import { shownName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
 import type { Proposal } from "../../protocol/governance/proposal.ts";
 import { append } from "./effects/phrases.ts";
-import { type Finding, NON_STANDARD } from "./finding.ts";
+import { type Finding, isRisk, NAMES_DIFFER, NON_STANDARD } from "./finding.ts";
 import { seatKeysOf } from "./parties.ts";
 import { type Review, type ReviewContext, reviewOf } from "./review.ts";
 import { type Shape, shapeOf } from "./standard.ts";
@@ -24,7 +24,7 @@ export interface ProvenName {
   readonly signedMs: number | null;
 }
 
-export interface OfflineContext extends Pick<ReviewContext, "crypto" | "chain" | "nowMs" | "chartered"> {
+export interface OfflineContext extends Pick<ReviewContext, "crypto" | "chain" | "nowMs"> {
   readonly proven: ReadonlyMap<string, ProvenName>;
   /** The names in the file, which its carrier can edit. */
   readonly claimed: ReadonlyMap<string, string>;
@@ -50,17 +50,20 @@ export function offlineReviewOf(proposal: Proposal, { proven, claimed, ...known 
   const claimedRisks = reviewOf(proposal, { ...context, names: claimed }).risks;
   const isAmong = (findings: readonly Finding[], { code }: Finding): boolean =>
     findings.some((each) => each.code === code);
-  // Proofs can be missing or outdated, so such a risk may be a false alarm, which must not stop an honest file.
-  const doubtful = review.risks.filter((risk) => !isAmong(claimedRisks, risk));
-  const risks = review.risks.filter((risk) => !doubtful.includes(risk));
   const unconfirmed = claimedRisks
-    .filter((risk) => !isAmong(risks, risk))
-    .map(({ code, text }) => ({ code, text: CLAIMED_RISKS[code] ?? text }));
+    .filter((risk) => risk.code in CLAIMED_RISKS && !isAmong(review.risks, risk))
+    .map(({ code }) => ({ code, text: CLAIMED_RISKS[code] as string }));
   const foreignKey = assumedShape && !("type" in byProof) && byProof !== NON_STANDARD ? [byProof] : [];
+  const ofNames = nameFindings(proposal, { seats, names, claimed });
   return {
     ...review,
-    risks: [...risks, ...new Map(unconfirmed.map((risk) => [risk.text, risk])).values()],
-    warnings: [...nameWarnings(proposal, { seats, names, claimed }), ...foreignKey, ...doubtful, ...review.warnings],
+    risks: [
+      ...ofNames.filter(isRisk),
+      ...foreignKey,
+      ...review.risks,
+      ...new Map(unconfirmed.map((risk) => [risk.text, risk])).values(),
+    ],
+    warnings: [...ofNames.filter((finding) => !isRisk(finding)), ...review.warnings],
   };
 }
 
@@ -69,7 +72,7 @@ function withoutLeaver(shape: Shape): Shape {
   return shape.type === "party" && shape.leaves !== null ? { ...shape, leaves: "an unchecked party" } : shape;
 }
 
-function nameWarnings(
+function nameFindings(
   { steps }: Proposal,
   { seats, names, claimed }: { seats: readonly string[] } & Record<"names" | "claimed", ReadonlyMap<string, string>>,
 ): Finding[] {
@@ -83,7 +86,7 @@ function nameWarnings(
   const differ = `the file disagrees with the proven name of ${listed(differing)}: it was forged, or there is a later renaming; compare with kv proposal show`;
   const missing = `no name is proven for ${listed(unproven)}, which may belong to any party; compare the keys with kv proposal show`;
   return [
-    ...(differing.length > 0 ? [{ code: "NAMES_DIFFER", text: differ }] : []),
+    ...(differing.length > 0 ? [{ code: NAMES_DIFFER, text: differ }] : []),
     ...(unproven.length > 0 ? [{ code: "NAMES_UNPROVEN", text: missing }] : []),
   ];
 }

@@ -2,10 +2,11 @@
  * Counts each party's replicas and administrator keys by their names (protocol section 11). Software cannot detect that
  * two names belong to the same party.
  */
-import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 
+import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import type { Finding } from "./finding.ts";
 
 /** The number of replicas and administrator keys that one party holds. */
 export interface PartyShare {
@@ -96,9 +97,17 @@ export function unguardedRemovals(before: View, later: readonly View[]): string[
     );
 }
 
+/** A cluster without tolerance trusts every replica. */
+export function lostTolerance({ view: before }: NamedView, { view }: NamedView): string[] {
+  return before.f > 0 && view.f === 0 ? ["f would be 0, so one failed replica stops the cluster"] : [];
+}
+
 /** Warns of replica and administrator keys that would newly lack a name. */
 export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
-  if (before.namesUnread) return [];
+  // A single owner who has named no key needs no names.
+  const hasParties =
+    before.view.administratorThreshold > 1 || seatKeysOf(before.view).some((key) => before.names.has(key));
+  if (before.namesUnread || !hasParties) return [];
   const unnamed = ({ view, names }: NamedView): string[] =>
     seatsOf(view)
       .filter(({ key }) => !names.has(key))
@@ -114,15 +123,15 @@ export function newKeys(before: NamedView, after: NamedView): string[] {
 }
 
 /** Warns if f faulty administrators could make or block a change. */
-export function weakThreshold({ view: before }: NamedView, { view }: NamedView): string[] {
+export function weakThreshold({ view: before }: NamedView, { view }: NamedView): Finding[] {
   const { f, administratorThreshold: threshold } = view;
   const keys = view.administrators.length;
   const same = threshold === before.administratorThreshold && keys === before.administrators.length && f === before.f;
-  if (same || (f < threshold && threshold <= keys - f)) return [];
+  if (same || (keys === 1 && before.administrators.length === 1) || (f < threshold && threshold <= keys - f)) return [];
   const then = threshold <= f ? "make" : "block";
-  return [
-    `${threshold} of ${keys} administrators would have to sign, so ${f} faulty ${f === 1 ? "one" : "ones"} could ${then} any change`,
-  ];
+  const text = `${threshold} of ${keys} administrators would have to sign, so ${f} faulty ${f === 1 ? "one" : "ones"} could ${then} any change`;
+  const wasSafe = before.administratorThreshold > Math.max(1, before.f);
+  return [{ code: wasSafe && threshold <= f ? "LOW_THRESHOLD" : "THRESHOLD", text }];
 }
 
 export function administers({ administrators }: View, key: Uint8Array): boolean {

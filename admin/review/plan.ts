@@ -3,7 +3,7 @@
  * the cluster would refuse is refused here with the same code.
  */
 
-import { hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { sameBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { REPLICA_ID_MAX, REPLICAS_MAX } from "../../protocol/base/limits.ts";
 import { hostPort, requireValidHost } from "../../protocol/config/host-name.ts";
@@ -43,10 +43,9 @@ export interface Plan {
 }
 
 /**
- * `reached` lists the members with their current addresses, which may differ from the view's.
  * @throws QuorateError REFUSED if the cluster would refuse the change; INVALID_ARGUMENT for an invalid host
  */
-export function planOf(crypto: Crypto, view: View, change: Change, reached = view.members): Plan {
+export function planOf(crypto: Crypto, view: View, change: Change): Plan {
   requireValidHost(change);
   const made = changedView(crypto, view, { change, instance: readyOf(change)?.instance ?? 0 });
   if ("refused" in made) {
@@ -57,7 +56,7 @@ export function planOf(crypto: Crypto, view: View, change: Change, reached = vie
   const sizes = ({ n, f, quorum }: View): Sizes => ({ n, f, quorum, mayStop: f });
   const before = sizes(view);
   const after = sizes(made.view);
-  const notes = notesOn(view, { change, before, after, reached });
+  const notes = notesOn(view, { change, before, after });
   return { text: textOf(view, change), view: view.id, next: made.view, before, after, notes };
 }
 
@@ -120,28 +119,12 @@ function textOf(view: View, change: Change): string {
   }
 }
 
-function moveNote(
-  view: View,
-  members: readonly Member[],
-  { id, address }: Extract<Change, { type: "setAddress" }>,
-): string {
-  const reached = members.find((member) => member.id === id);
-  if (reached && sameAddress(reached, address)) return "the list of addresses already contains this address";
+function moveNote(view: View, { id, address }: Extract<Change, { type: "setAddress" }>): string {
   if (memberOf(view, id)?.host === address.host) return "the replica moves to the new ports by itself";
   // The only member keeps its old address open, because nobody else could tell clients the new one.
   if (view.n === 1)
     return "if this is another machine, the replica keeps accepting writes at its old address; stop it before you copy its directory, and then start it there";
   return "if this is another machine, start the replica there first, with listen.host in its node.yaml; otherwise it stops answering until you start it there";
-}
-
-/** A review has these among its effects. */
-export function administratorNotes({ administrators: before }: View, { administrators: after }: View): string[] {
-  const without = (some: readonly Uint8Array[], others: readonly Uint8Array[]): string[] =>
-    some.filter((key) => !others.some((other) => sameBytes(key, other))).map((key) => hex(key).slice(0, 16));
-  return [
-    ...without(after, before).map((key) => `key ${key} now belongs to an administrator`),
-    ...without(before, after).map((key) => `key ${key} no longer belongs to an administrator`),
-  ];
 }
 
 export function skippedIdNotes({ idsBelow }: View, { id }: Member): string[] {
@@ -154,7 +137,7 @@ export function skippedIdNotes({ idsBelow }: View, { id }: Member): string[] {
 
 function notesOn(
   view: View,
-  { change, before, after, reached }: { change: Change; before: Sizes; after: Sizes; reached: readonly Member[] },
+  { change, before, after }: { change: Change; before: Sizes; after: Sizes },
 ): readonly string[] {
   const notes: string[] = [];
   const { mode } = view;
@@ -167,7 +150,7 @@ function notesOn(
     notes.push(`${after.n} replicas can tolerate ${most} faulty ones: kv view set-f ${most}${how}`);
   }
   if ("member" in change) notes.push(...skippedIdNotes(view, change.member));
-  if (change.type === "setAddress") notes.push(moveNote(view, reached, change));
+  if (change.type === "setAddress") notes.push(moveNote(view, change));
   if (change.type === "administrators" && change.keys.length === change.threshold) {
     const { threshold } = change;
     const lost =

@@ -33,6 +33,8 @@ export interface Present extends Access, Contents {
   readonly history?: PresentHistory | null | undefined;
   /** Undefined unless a step grants rights to a new client; null if it could not be read. */
   readonly maxClients?: number | null | undefined;
+  /** When the retention was last set, if that may be after the steps were made. */
+  readonly retentionSetMs?: number | undefined;
   /** Newest first. Undefined unless a step grants rights, or names an existing client. */
   readonly removals?: readonly Removal[] | undefined;
 }
@@ -114,14 +116,18 @@ export function listUnchecked(
   return rangesIn(operations).filter((range) => ids.delete(idOf(range)));
 }
 
-/** The ranges that were written after the revision that a condition requires. */
-export function listOutdated(conditions: readonly Comparison[], present: Present | null | undefined): KeyRange[] {
+/** The ranges that were written or deleted after the revision that a condition requires. */
+export function listOutdated(
+  conditions: readonly Comparison[],
+  present: Pick<Present, "of"> | null | undefined,
+): KeyRange[] {
   return conditions.flatMap((condition) => {
     const [range, relation] = [rangeOf(condition), RELATIONS[condition.relation]];
     const found = present?.of(range);
     if (!found || TARGETS[condition.target] !== "modRevision" || isInertPolicyKey(range, found)) return [];
     const highest = relation === "=" ? condition.number : relation === "<" ? condition.number - 1 : Infinity;
-    return found.modRevision > highest ? [range] : [];
+    const isGone = relation === "=" && highest > 0 && isOneKey(range) && found.modRevision === 0 && !found.more;
+    return found.modRevision > highest || isGone ? [range] : [];
   });
 }
 

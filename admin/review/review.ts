@@ -7,9 +7,10 @@
 import { counted, quoted, timeText } from "../../client/base/text.ts";
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
+import { LEVEL_SUPPORTED_MIN, SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
+import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
 import {
   PROPOSAL_AHEAD_MS_MAX,
   PROPOSAL_VALID_MS_MAX,
@@ -17,12 +18,12 @@ import {
   proposalId,
   type Step,
 } from "../../protocol/governance/proposal.ts";
-import { STATEMENTS } from "../../protocol/governance/statements.ts";
+import { QUOTA_PREFIX } from "../../protocol/governance/rules.ts";
 import {
-  awaitsReady,
   decodeReconfiguration,
   encodeInvitation,
   type Reconfiguration,
+  readyOf,
 } from "../../protocol/membership/reconfiguration.ts";
 import { decodeUpgrade } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -32,11 +33,11 @@ import { describeStatement, descriptionLines } from "./describe.ts";
 import type { Description, DescriptionContext, Field } from "./description.ts";
 import { effectsOf, keysToConfirm } from "./effects/effects.ts";
 import { rankEffects } from "./effects/ranking.ts";
-import { type Finding, isStandard, OTHER_STEPS } from "./finding.ts";
-import { levelOfJointWrite } from "./joint-words.ts";
+import { type Finding, isRisk, isStandard, OTHER_STEPS, STRANDS_CLUSTER } from "./finding.ts";
 import {
   administeringParties,
   concentrations,
+  lostTolerance,
   type NamedView,
   newKeys,
   newlyUnnamed,
@@ -67,6 +68,7 @@ export interface Review {
   readonly notAfterMs: number;
   /** The proposer's text, escaped and in quotes; empty if there is none. Nothing checks that it is true. */
   readonly note: string;
+  /** A signed flag without any effect. */
   readonly dropsOldClients: boolean;
   /** A one-line summary, derived from the steps. It is "(non-standard steps)" if `kv` does not write them. */
   readonly title: string;
@@ -102,8 +104,8 @@ export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly nowMs: number;
   /** The level in force; null without a connection. */
   readonly level: number | null;
-  /** True if the parties founded the cluster together, so no client of an earlier release has used it. */
-  readonly chartered: boolean;
+  /** For each step, whether it is done. */
+  readonly done?: readonly boolean[];
   /** The proposals with steps that can still be executed. The reviewed one may be among them. */
   readonly pending: readonly PendingProposal[];
   readonly pendingUnread?: boolean;
@@ -116,8 +118,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const { number, notAfterMs, note, dropsOldClients } = proposal;
   const id = hex(proposalId(crypto, chain.newest.cluster, proposal));
   const dryRun = new DryRun(context);
-  const done = context.pending.find((each) => each.id === id)?.done ?? [];
-  for (const [at, step] of proposal.steps.entries()) dryRun.take(step, done[at]);
+  for (const [at, step] of proposal.steps.entries()) dryRun.take(step, context.done?.[at]);
   const recognized = context.assumedShape ?? shapeOf(context, proposal.steps);
   const shape = "type" in recognized ? recognized : null;
   const title = titleOf(shape, chain.newest, dryRun);
@@ -131,11 +132,9 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const explained: Explanation =
     shape || mayBeStandard
       ? explain(proposal, { ...context, pending }, { shape: shape ?? { type: "member" }, dryRun, described: steps })
-      : { effects: [], mainEffects: [], keysToConfirm: [], risks: [], warnings: [] };
-  const found =
-    "type" in recognized
-      ? explained
-      : { ...explained, effects: [], mainEffects: [], risks: [recognized, ...explained.risks] };
+      : { effects: [], mainEffects: [], keysToConfirm: [], findings: [] };
+  const { findings, ...found } = shape ? explained : { ...explained, effects: [], mainEffects: [] };
+  const all = [...("code" in recognized ? [recognized] : []), ...findings, ...(context.absence ?? [])];
   return {
     id,
     number,
@@ -151,21 +150,23 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...timeRefusals(proposal, context.nowMs),
       ...dryRun.refusals,
       ...invitationRefusals(proposal),
-      ...oldClientRefusals(proposal, context),
+      ...levelRefusals(proposal, context.level),
     ],
-    warnings: [...found.warnings, ...(context.absence ?? [])],
+    risks: all.filter(isRisk),
+    warnings: all.filter((finding) => !isRisk(finding)),
   };
 }
 
-type Explanation = Required<Pick<Review, "effects" | "mainEffects" | "keysToConfirm" | "risks" | "warnings">>;
+interface Explanation extends Required<Pick<Review, "effects" | "mainEffects" | "keysToConfirm">> {
+  readonly findings: readonly Finding[];
+}
 
 function explain(
   proposal: Proposal,
   context: ReviewContext,
   { shape, dryRun, described }: { shape: Shape; dryRun: DryRun; described: readonly Description[] },
 ): Explanation {
-  const { crypto, chain, level, present, pending: others, names, namesUnread } = context;
-  const unread = namesUnread && !context.namesUnverified ? [NAMES_UNKNOWN] : [];
+  const { crypto, chain, level, nowMs, present, pending: others, names, namesUnread } = context;
   const before = { view: chain.newest, names, namesUnread };
   // Execution can stop after any step, so check every intermediate view.
   const stages = (dryRun.later.length > 0 ? dryRun.later : [dryRun.view]).map((view) => ({
@@ -174,44 +175,37 @@ function explain(
   }));
   const atAnyStage = (code: string, textsOf: (before: NamedView, after: NamedView) => string[]): Finding[] =>
     [...new Set(stages.flatMap((stage) => textsOf(before, stage)))].map((text) => ({ code, text }));
-  const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
-  const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
-  const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
+  const proposed = { ...proposal, shape, described, before, after: dryRun, level, nowMs, present, others };
   const shown = context.namesUnverified ? withoutCancellingNames(crypto, proposed) : proposed;
   const { effects, warnings } = effectsOf(crypto, shown, dryRun.remaining);
   const parties = [before, dryRun].flatMap((each) => administeringParties(each.view, each.names));
   const found: Explanation = {
-    ...rankEffects(
-      [...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(context) : [])],
-      parties,
-    ),
+    ...rankEffects([...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(context) : [])], parties),
     keysToConfirm: keysToConfirm(crypto, shown),
-    risks: [
+    findings: [
+      ...atAnyStage("NO_TOLERANCE", lostTolerance),
       ...unguardedRemovals(before.view, dryRun.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
       ...atAnyStage("PARTY_POWER", concentrations),
-      ...(canName ? unnamed : []),
-    ],
-    warnings: [
-      ...unread,
-      ...refusedGrants(crypto, proposal, { remaining: dryRun.remaining, present, nowMs: context.nowMs }),
+      ...atAnyStage("UNNAMED_KEY", newlyUnnamed),
+      ...refusedGrants(crypto, proposal, { remaining: dryRun.remaining, present, nowMs }),
       ...warnings,
       ...starFindings(proposal.steps),
       ...atAnyStage("NEW_KEYS", newKeys),
       ...dryRun.view.members
         .flatMap((member) => skippedIdNotes(before.view, member))
         .map((text) => ({ code: "IDS_SKIPPED", text })),
-      ...(canName ? [] : unnamed),
-      ...atAnyStage("THRESHOLD", weakThreshold),
+      ...new Map(stages.flatMap((stage) => weakThreshold(before, stage)).map((each) => [each.text, each])).values(),
       ...described.flatMap(({ warnings = [] }) => warnings.map((text) => ({ code: "OVERWRITES", text }))),
       ...(present === null ? [PRESENT_UNKNOWN] : []),
-      ...accessWarnings(crypto, proposed).map((text) => ({ code: "PARTY_ACCESS", text })),
-      ...rivalries(crypto, { proposal, others, level, before: before.view, later: dryRun.later }),
+      ...accessWarnings(crypto, proposed),
+      ...undoneRetention(proposal, present),
+      ...rivalries(crypto, { proposal, others, before: before.view, later: dryRun.later }),
     ],
   };
   if (!context.namesUnverified) return found;
-  const said = new Set([...found.risks, ...found.warnings].map(({ text }) => text));
+  const said = new Set(found.findings.map(({ text }) => text));
   const certain = warnWithoutNames(crypto, proposed).filter(({ text }) => !said.has(text));
-  return { ...found, warnings: [...certain, ...found.warnings] };
+  return { ...found, findings: [...certain, ...found.findings] };
 }
 
 /** An outdated proof that a key belongs to its new party must not hide the step that gives it. */
@@ -237,24 +231,28 @@ function otherSteps({ pending: others, pendingUnread }: ReviewContext): Finding[
 }
 
 /** @throws QuorateError REFUSED; `detail.reason` is the code of the finding */
-export function requireApprovable({ refusals, risks }: Review, options: { force?: boolean | undefined } = {}): void {
+export function requireApprovable(
+  { refusals, risks }: Pick<Review, "refusals" | "risks">,
+  options: { force?: boolean | undefined } = {},
+): void {
   const [refusal] = refusals;
   if (refusal) throw new QuorateError("REFUSED", `this cannot be approved: ${refusal.text}`, { reason: refusal.code });
   const [risk] = risks;
   if (!risk || options.force) return;
   const message = `${risks.map(({ text }) => text).join("; ")}; to proceed anyway, add --force`;
-  throw new QuorateError("REFUSED", message, { reason: risk.code });
+  throw new QuorateError("REFUSED", message, {
+    reason: (risks.find(({ code }) => code === STRANDS_CLUSTER) ?? risk).code,
+  });
 }
 
 export function reviewLines(review: Review): string[] {
-  const { id, number, notAfterMs, note, dropsOldClients } = review;
+  const { id, number, notAfterMs, note } = review;
   return [
     `proposal ${id}`,
     ...(review.steps.length > 1 ? [review.title] : []),
     ...effectLines(review),
     validityText({ number, notAfterMs }),
     ...(note === "" ? [] : [`the proposer says: ${note}`]),
-    ...(dropsOldClients ? [DROPS_OLD_CLIENTS] : []),
     ...stepLines(review),
   ];
 }
@@ -300,11 +298,6 @@ const PRESENT_UNKNOWN: Finding = {
   code: "PRESENT_UNKNOWN",
   text: "the values and rights that it replaces could not be read; the keys may be changing",
 };
-const NAMES_UNKNOWN: Finding = {
-  code: "NAMES_UNKNOWN",
-  text: "the names and pending proposals could not be read, so it is unchecked which party holds each key, and what this voids",
-};
-const DROPS_OLD_CLIENTS = "drops old clients: programs with the SDK of release 0.1.0 must be updated first";
 
 /** Simulates the steps in order, tracking the view, names and level under which each one runs. */
 class DryRun implements NamedView {
@@ -327,17 +320,15 @@ class DryRun implements NamedView {
   }
 
   take(step: Step, isDone = false): void {
-    if (!isDone) this.remaining.push(step);
+    // The replicas repeat a party's REVOKE when its last administrator key goes.
+    const isRepeated = (this.level ?? 0) >= SINCE.departures && partyRevocationIn(step)?.except === null;
+    if (!isDone || isRepeated) this.remaining.push(step);
     const description = describeStatement({ ...this.#context, reviews: true, later: this.later }, step);
     this.steps.push(description);
     if (description.fault !== null) return void this.#refuse("STEP_INVALID", description.fault);
-    if (step.type !== "apply") this.#requireLevel(STATEMENTS[step.type].level);
     if (step.type === "reconfigure") this.#reconfigure(decodeReconfiguration(step.body));
     if (step.type === "upgrade") this.#upgrade(decodeUpgrade(step.body));
-    if (step.type === "apply") this.#requireLevel(levelOfJointWrite(STATEMENTS.apply.decode(step.body)));
     const change = accessChangeOf(this.#context.crypto, step);
-    if (change?.type === "revokeParty" || (change?.type === "grant" && change.name))
-      this.#requireLevel(SINCE.partyAccess);
     if (change && "name" in change && change.name !== null) {
       const { key, name } = change;
       this.given.add(name || "(none)");
@@ -349,7 +340,8 @@ class DryRun implements NamedView {
 
   #reconfigure({ expected, resulting, change }: Reconfiguration): void {
     const { crypto, chain } = this.#context;
-    if (awaitsReady(change)) this.#requireLevel(SINCE.joinByProposal);
+    if (readyOf(change))
+      this.#refuse("READY_AGE", "it includes a READY, which expires within minutes; make the change again");
     if (expected === this.view.digest) {
       this.view = planOf(crypto, this.view, change).next;
       this.later.push(this.view);
@@ -365,12 +357,6 @@ class DryRun implements NamedView {
     if (this.level === null) return;
     if (level > this.level + 1) this.#refuse("LEVEL", `it skips level ${this.level + 1}`);
     this.level = Math.max(this.level, level);
-  }
-
-  #requireLevel(least: number): void {
-    if (this.level === null || this.level >= least) return;
-    const todo = "raise it first with kv view upgrade --propose";
-    this.#refuse("LEVEL", `it needs level ${least}, and the cluster is at level ${this.level}; ${todo}`);
   }
 
   #refuse(code: string, why: string): void {
@@ -404,10 +390,29 @@ function invitationRefusals(proposal: Proposal): Finding[] {
   });
 }
 
-function oldClientRefusals(proposal: Proposal, { chartered }: ReviewContext): Finding[] {
-  const attaches = reconfigurationsIn(proposal.steps).some(({ change }) => awaitsReady(change));
-  if (!attaches || chartered || proposal.dropsOldClients) return [];
-  const text =
-    "programs with the SDK of release 0.1.0 cannot follow this change; update them, and propose it with --drop-old-clients, or use --sign-only";
-  return [{ code: "OLD_CLIENTS", text }];
+/**
+ * The review knows the effects of the last release's level and later ones. An upgrade may need a higher quota first.
+ */
+function levelRefusals({ steps }: Proposal, level: number | null): Finding[] {
+  const setsQuota = (step: Step): boolean =>
+    level !== null &&
+    level >= SINCE.rules &&
+    step.type === "apply" &&
+    operationsIn(step).length === 1 &&
+    operationsIn(step).every((operation) => rangeOf(operation).from.startsWith(QUOTA_PREFIX));
+  if (
+    level === null ||
+    level >= LEVEL_SUPPORTED_MIN ||
+    steps.every((step) => step.type === "upgrade" || setsQuota(step))
+  )
+    return [];
+  return [{ code: "LEVEL", text: `the cluster is at level ${level}; raise it first with kv view upgrade` }];
+}
+
+/** A statement sets all limits of the history, also those that its proposer only copied. */
+function undoneRetention({ number, steps }: Proposal, present: ReviewContext["present"]): Finding[] {
+  if (!steps.some(({ type }) => type === "history") || (present?.retentionSetMs ?? 0) * 1_000 <= number) return [];
+  return [
+    { code: "UNDOES", text: "the retention was changed after this was made, and this would undo that; make it again" },
+  ];
 }

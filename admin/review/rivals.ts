@@ -1,7 +1,7 @@
 /** How a proposal and the pending ones affect each other (protocol section 11, "What an approver sees"). */
 
 import { timeText } from "../../client/base/text.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
+import { READY_OUTLIVES_MS } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
@@ -26,7 +26,6 @@ export interface PendingProposal {
 interface Contest {
   readonly proposal: Proposal;
   readonly others: readonly PendingProposal[];
-  readonly level: number | null;
   /** The view before the proposal; `later` has the views that the proposal creates. */
   readonly before: View;
   readonly later: readonly View[];
@@ -38,15 +37,12 @@ export function proposalText({ id, isVoid }: PendingProposal): string {
   return `the ${isVoid ? "void" : "pending"} proposal ${id.slice(0, SHORT_ID_DIGITS)}`;
 }
 
-export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Finding[] {
-  const global = level !== null && level < SINCE.statementRecord;
+export function rivalries(crypto: Crypto, { proposal, others, before, later }: Contest): Finding[] {
   const own = numbered(crypto, proposal);
   return others.flatMap((other) => {
     const rival = numbered(crypto, other.proposal);
     const pairs = own.flatMap((mine) => rival.map((theirs) => ({ mine, theirs })));
-    const voids = pairs.some(
-      ({ mine, theirs }) => (global || mine.subject === theirs.subject) && theirs.number <= mine.number,
-    );
+    const voids = pairs.some(({ mine, theirs }) => mine.subject === theirs.subject && theirs.number <= mine.number);
     const undoes = pairs.some(({ mine, theirs }) => mine.subject === theirs.subject && theirs.number > mine.number);
     const which = proposalText(other);
     const found: Finding[] = [];
@@ -61,9 +57,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
         ...outlivingKeys(other, before),
       );
     } else if (voids) {
-      const why = global
-        ? "below level 6, a change voids all earlier ones"
-        : "that proposal is an earlier change to the same subject";
+      const why = "that proposal is an earlier change to the same subject";
       found.push({ code: "VOIDS", text: `it voids ${which}, unless that proposal is finished first: ${why}` });
     }
     if (undoes) {
@@ -101,7 +95,7 @@ function outlivingKeys(other: PendingProposal, view: View): Finding[] {
 }
 
 export function withheldText(which: string, { notAfterMs, named }: { notAfterMs: number; named: string }): string {
-  return `a withheld approval can complete ${which} until ${timeText(notAfterMs)}, unless another change of the view is made first; until then keep ${named}, because a seat whose key or replica is lost counts as faulty`;
+  return `a withheld approval can complete ${which} until ${timeText(notAfterMs)}, unless another change of the view is made first; until then keep ${named}, because a seat whose key or replica is lost counts as faulty; at the newest level, a replica that has been stopped for ${READY_OUTLIVES_MS / 60_000} minutes can no longer join`;
 }
 
 /** The steps that consume a statement number: all but invitations and membership changes. */

@@ -3,16 +3,15 @@
  * (docs/internals/rules.md, "Joint writes").
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
+import type { RuleKind } from "../../protocol/governance/rules.ts";
 import { RULE_PREFIX, ruleIn, type StoredRule } from "../../protocol/governance/rules.ts";
 import { rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { keysIn } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
-import { leasedKeysText } from "./consequences.ts";
 import { quotedKey } from "./effects/phrases.ts";
 import { guardedBy, idOf, type Present } from "./present.ts";
 
@@ -42,7 +41,7 @@ export function ruleWarnings(
     target === KEY_COUNT_TARGET && RELATIONS[relation] === "=" && (!found || number >= keysIn(found));
   if (own.some(countsKeys) || (found && keysIn(found) === 0)) return [];
   return [
-    `the comparison does not notice if one of ${keys} is deleted, which needs level 8, and any party could then take it; ${JOINT_FIRST}`,
+    `the comparison does not notice if one of ${keys} is deleted, and any party could then take it; ${JOINT_FIRST}`,
   ];
 }
 
@@ -59,7 +58,7 @@ export function leaseWarnings(
     const found = rule && present?.of(rangeOfPrefix(rule.prefix));
     if (!rule || !(found?.leased || found?.more)) return [];
     if (present?.state?.rules.some(({ prefix, kind }) => prefix === rule.prefix && kind === rule.kind)) return [];
-    const text = leasedKeysText(present?.state?.level ?? SINCE.rules, { ...found, kind: rule.kind });
+    const text = leasedKeysText({ ...found, kind: rule.kind });
     return [`the rule covers the keys under ${quotedKey(rule.prefix)}, and ${text}`];
   });
   return [
@@ -73,4 +72,24 @@ export function ruleSetBy(operation: JointOperation): StoredRule | null {
   if (operation.type !== "put" || !key.startsWith(RULE_PREFIX)) return null;
   const rule = ruleIn(key.slice(RULE_PREFIX.length), latin1(operation.value));
   return typeof rule === "string" ? null : rule;
+}
+
+/** What a new rule, or another kind of rule, means for the `leased` keys under its prefix. */
+function leasedKeysText({
+  kind,
+  leased,
+  more,
+}: {
+  readonly kind: RuleKind;
+  readonly leased: number;
+  readonly more: boolean;
+}): string {
+  const counted = `${leased} of them ${leased === 1 ? "has" : "have"} a lease`;
+  const have = more ? "they are too many to check, so any of them may have a lease" : counted;
+  const outcome =
+    kind === "owned"
+      ? "such a key still expires if its owner holds the lease, and is otherwise rewritten without it"
+      : "such a key does not expire under this rule, but is rewritten without its lease";
+  const cost = "this counts in its writer's history, so with quotas it can cut the history of all parties to 5 minutes";
+  return `${have}; ${outcome}; ${cost}`;
 }

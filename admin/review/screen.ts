@@ -16,16 +16,18 @@ import type { Review } from "./review.ts";
 const KEYS_MAX = 6;
 const DETAIL_ROWS_MAX = 6;
 const FINDING_ROWS_MAX = 8;
-export const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
+const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the lines above";
 
 /** `validity` is false for steps that are sent at once. */
 export function screenLines(review: Review, { validity = true } = {}): string[] {
-  const { mainEffects = [], keysToConfirm: keys = [], warnings, note } = review;
+  const { mainEffects = [], keysToConfirm: keys = [], warnings, risks, note } = review;
   const hasKeys = keys.length > 0;
-  const others = warnings.filter(({ code }) => code !== SOLE_CONTROL && !(hasKeys && code === "NEW_KEYS"));
+  const others = warnings.filter(({ code }) => !(hasKeys && code === "NEW_KEYS"));
   const summary = [
     shortened(review.title.replace(/: view \d+ -> \d+(?=$|; also name [^"]*$)/, ""), 2),
-    ...mainEffects.filter(({ text }) => !others.some((each) => each.text === text)).map(({ text }) => `  ${text}`),
+    ...mainEffects
+      .filter(({ text }) => ![...others, ...risks].some((each) => each.text === text))
+      .map(({ text }) => `  ${text}`),
     ...(isStandard(review) ? detailLines(review).map((line) => `  ${line}`) : []),
     ...(hasKeys ? ["confirm each key with its owner, over a channel that the proposer does not control:"] : []),
     ...keyLines(keys.slice(0, KEYS_MAX)),
@@ -34,21 +36,20 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
   ];
   const findings = [
     ...findingLines("warning", others),
-    ...findingLines("needs --force", review.risks),
+    ...findingLines(
+      "needs --force",
+      risks.filter(({ code }) => code !== SOLE_CONTROL),
+    ),
     ...findingLines("cannot be approved", review.refusals),
-    ...(warnings.some(({ code }) => code === STOPS_CLUSTER) ? [STOPS] : []),
-    ...warnings.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
+    ...(risks.some(({ code }) => code === STOPS_CLUSTER) ? [STOPS] : []),
+    ...risks.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
   ];
   const rest = [...summary, ...findings].some(isAbridged) ? "READ THE REST ABOVE" : "--steps shows every signed field";
-  return [...summary, [...listTerms(review, { validity }), rest].join("; "), ...findings];
+  return [...summary, [...(validity ? [termText(review)] : []), rest].join("; "), ...findings];
 }
 
-/** The signed fields that apply to all steps. */
-export function listTerms({ notAfterMs, dropsOldClients }: Review, { validity = true } = {}): string[] {
-  return [
-    ...(validity ? [`valid until ${timeText(notAfterMs)}`] : []),
-    ...(dropsOldClients ? ["drops clients of 0.1.0"] : []),
-  ];
+export function termText({ notAfterMs }: Review): string {
+  return `valid until ${timeText(notAfterMs)}`;
 }
 
 export function keyLines(keys: readonly Field[]): string[] {
@@ -66,12 +67,11 @@ export function detailLines(review: Review): string[] {
   const lastView = main.findLast(({ type }) => type === "reconfigure");
   const noted = new Set((lastView ? [lastView] : main).flatMap((step) => step.notes));
   const notes = [...noted].filter((note) => !warnings.some(({ text }) => text === note));
-  const invited = steps.filter(({ type }) => type === "invite" && !lastView).flatMap((step) => step.fields);
   const written = effects.some(({ code }) => code === "DATA") ? main.flatMap((step) => step.fields) : [];
   const bounded = (all: string[], what: string): string[] =>
     rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN here`];
   return [
-    ...bounded([...invited.map(({ label, value }) => `${label}: ${value}`), ...operationLines(written)], "the values"),
+    ...bounded(operationLines(written), "the values"),
     ...bounded(conditionLines(main.flatMap((step) => step.fields)), "the conditions"),
     ...bounded(listSubjects(review), "some steps"),
     ...bounded(

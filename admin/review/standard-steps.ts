@@ -4,10 +4,10 @@
  * change expects the result of the one before it.
  */
 
-import { type ClientList, nameStep, revocationStep } from "../../client/base/client-rights.ts";
+import { nameStep, revocationStep } from "../../client/base/client-rights.ts";
 import { bytesOf, type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
@@ -55,7 +55,7 @@ export function standardSteps(crypto: Crypto, change: SeveralSteps, context: Ste
   switch (change.type) {
     case "grant": {
       const client = clientIdOf(crypto, publicKeysFrom(decodeGrant(change.body).keys));
-      return [namedGrant(context, change.body, change.name), ...named(client, change.name)];
+      return [namedGrant(change.body, change.name), ...named(client, change.name)];
     }
     case "revoke":
       return [change.id, ...(change.others ?? [])].map((id) => revocationStep(id));
@@ -95,17 +95,14 @@ function named(key: Uint8Array | string, name: string | undefined): Step[] {
   return name === undefined ? [] : [nameStep({ key: hex(key), name })];
 }
 
-/**
- * From level 7 the grant includes the name. A NAME step is still needed, to invalidate earlier NAME statements for this
- * client.
- */
-function namedGrant({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
-  return { type: "grant", body: name && level >= SINCE.partyAccess ? encodeNamedGrant(grant, name) : grant };
+/** The grant includes the name. A NAME step is still needed, to invalidate earlier NAME statements for this client. */
+function namedGrant(grant: Uint8Array, name: string | undefined): Step {
+  return { type: "grant", body: name ? encodeNamedGrant(grant, name) : grant };
 }
 
 function upgradeSteps(from: number, to: number): Step[] {
   if (!Number.isInteger(to) || to > LEVEL_NEWEST) throw invalid(`this release supports levels up to ${LEVEL_NEWEST}`);
-  if (to <= from) throw invalid(`level ${from} is in force, and the new level must be higher`);
+  if (to <= from) throw new QuorateError("REFUSED", `level ${from} is in force, and the new level must be higher`);
   return Array.from({ length: to - from }, (_, index) => encodeStep("upgrade", from + 1 + index));
 }
 
@@ -174,9 +171,9 @@ export function partySteps(crypto: Crypto, context: StepContext, change: PartyCh
   const stay = isSame && threshold === view.administratorThreshold;
   return [
     ...members,
-    ...(leaves === null ? [] : revocationSteps(context, leaves, exempt)),
+    ...(leaves === null || context.isOpen ? [] : [revocationOf(leaves, exempt)]),
     ...successorSteps(context, change),
-    ...(joins ? welcomeSteps(context, joins) : []),
+    ...(joins ? welcomeSteps(joins) : []),
     ...(stay ? [] : views.of(administratorsChange(keys, threshold))),
   ];
 }
@@ -192,13 +189,8 @@ function successorSteps({ view, names }: StepContext, { leaves, joins, successor
   return [encodeStep("apply", { type: "txn", conditions: [], operations: [put] })];
 }
 
-/** Below level 7, only the clients that the party has now can be revoked. */
-function revocationSteps({ level, names, clients }: StepContext, party: string, except: Digest | null): Step[] {
-  if (clients.open) return [];
-  if (level >= SINCE.partyAccess) return [{ type: "revoke", body: encodePartyRevocation({ party, except }) }];
-  return clients.clients
-    .filter(({ id, state }) => partyOfKey(names, id) === party && state !== "revoked")
-    .map(({ id }) => revocationStep(id));
+function revocationOf(party: string, except: Digest | null): Step {
+  return { type: "revoke", body: encodePartyRevocation({ party, except }) };
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
@@ -230,9 +222,9 @@ function memberChanges({ n, f, mode }: View, leaving: readonly ReplicaId[], memb
   ];
 }
 
-function welcomeSteps(context: StepContext, { name, member, administrator, client, grant }: Joiner): Step[] {
+function welcomeSteps({ name, member, administrator, client, grant }: Joiner): Step[] {
   const names = [member().signKey, administrator, client].flatMap((key) => named(key, name));
-  return grant ? [namedGrant(context, encodeGrant(grant), name), ...names] : names;
+  return grant ? [namedGrant(encodeGrant(grant), name), ...names] : names;
 }
 
 export interface StepContext {
@@ -240,8 +232,8 @@ export interface StepContext {
   readonly level: number;
   /** Names by signing key or client id, in hex. */
   readonly names: ReadonlyMap<string, string>;
-  /** Used only when parties change. */
-  readonly clients: ClientList;
+  /** True if every client has all rights. */
+  readonly isOpen: boolean;
   /** Used only for joint writes. */
   readonly present?: Present | null | undefined;
 }

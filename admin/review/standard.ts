@@ -3,10 +3,8 @@
  * again, and compares the bytes. So a wrong guess can only give a false alarm.
  */
 
-import { clientRightsOf } from "../../client/base/client-rights.ts";
 import { fromHex, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
@@ -41,7 +39,7 @@ const MIXED_WRITE: Finding = {
 };
 
 /**
- * The shape, or the risk NON_STANDARD if no release of `kv` writes these steps in the view that they expect, or their
+ * The shape, or the risk NON_STANDARD if `kv` does not write these steps in the view that they expect, or their
  * effect cannot be shown.
  */
 export function shapeOf(context: Context, steps: readonly Step[]): Shape | Finding {
@@ -69,13 +67,9 @@ function unlessInvalid<T>(run: () => T): T | null {
  */
 function standsAlone({ type, body }: Step): boolean {
   if (type === "apply") return hasKnownConditions(STATEMENTS.apply.decode(body));
-  if (type === "invite") return STATEMENTS.invite.decode(body).view === null;
-  if (type === "reconfigure") {
-    const { change } = STATEMENTS.reconfigure.decode(body);
-    return !("member" in change) || change.ready !== null;
-  }
+  if (type === "reconfigure") return !("member" in STATEMENTS.reconfigure.decode(body).change);
   STATEMENTS[type].decode(body);
-  return type !== "list";
+  return type !== "list" && type !== "invite";
 }
 
 function hasKnownConditions(write: JointWrite): boolean {
@@ -116,11 +110,9 @@ function shapeOfSeveral(known: Context, steps: readonly Step[]): Shape | Finding
   if (!view || new Set(named.map(({ key }) => key)).size < named.length) return null;
   const leaves = leaverIn(parts, { view, names: known.names });
   const names = withFormerSeats(known, view, leaves ?? named[0]?.name);
-  const clients = { open: false, clients: revoked.map((id) => clientRightsOf({ type: "founding", id }, 0)) };
-  // Release 0.2.0 writes the forms of level 6 at every level.
-  const levels = parts.levels[0] === undefined ? [SINCE.partyAccess, SINCE.partyAccess - 1] : [parts.levels[0] - 1];
+  const context = { view, level: (parts.levels[0] ?? 1) - 1, names, isOpen: revoked.length === 0 };
   const isWrittenBy = (write: (context: StepContext) => Step[]): boolean =>
-    levels.some((level) => areSame(steps, unlessInvalid(() => write({ view, level, names, clients })) ?? []));
+    areSame(steps, unlessInvalid(() => write(context)) ?? []);
 
   const [type, change] = guessChange(parts);
   if (isWrittenBy((context) => standardSteps(crypto, change, context))) return { type };

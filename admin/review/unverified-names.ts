@@ -51,9 +51,9 @@ export function warnWithoutNames(crypto: Crypto, proposed: Reviewed): Finding[] 
     (key) => !seats.has(key) && !proposed.before.names.has(key),
   );
   return [
-    ...unnamed.map((text) => ({ code: "UNNAMED_KEY", text })),
+    ...unnamed.map((text) => ({ code: "UNSIGNED_NAME", text })),
     ...concentrations(before, after).map((text) => ({ code: "PARTY_POWER", text })),
-    ...accessWarnings(crypto, { ...proposed, before, after }).map((text) => ({ code: "PARTY_ACCESS", text })),
+    ...accessWarnings(crypto, { ...proposed, before, after }),
     ...(shiftsPower ? [proposed.before.namesUnread ? HOLDERS_UNKNOWN : HOLDERS_OUTDATED] : []),
     ...(hasUnprovenClient ? [CLIENT_UNKNOWN] : []),
     ...soleControl(before, after),

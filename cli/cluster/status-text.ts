@@ -186,7 +186,8 @@ function toleranceLines(cluster: ClusterStatus): string[] {
   const accused = accusedLines(cluster);
   if (accused.length > 0) return accused;
   const [voting, reachable] = [countVoting(cluster), reachableOf(cluster)];
-  if (voting < cluster.quorum || voting === cluster.n) return [];
+  if (voting < cluster.quorum) return [];
+  if (voting === cluster.n) return cluster.f === 0 ? ["warning: f is 0, so one failed replica stops the cluster"] : [];
   if (voting >= reachable)
     return [`warning: ${voting} of ${cluster.n} replicas report that they vote, so ${spareText(voting - reachable)}`];
   return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${reachable} (n-f)`];

@@ -22,8 +22,7 @@ export function listCommand(io: Io): Command {
       helpTail({
         notes:
           "The table shows the rights in force, including shared prefixes. A client's ROLE in its party is main, added or member.\n" +
-          "One administrator key is enough. Without one, the command uses the client key, which must have read access to every key.\n" +
-          "Replicas whose release does not support level 6 require as many administrator keys as the threshold.",
+          "One administrator key is enough. Without one, the command uses the client key, which must have read access to every key.",
         json:
           '{"open":false,"clients":[{"id","name" or null,"state":"founding"|"granted"|"expired"|"revoked","keys","read","write",' +
           '"expires","effective":{"party","isMain","parent","read","write","expires"}}],"rules"}; "effective" has the rights in force; prefixes have the same format as in kv client grant',

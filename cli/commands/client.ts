@@ -21,14 +21,14 @@ import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readInput } from "../input/piped-files.ts";
 import { revokeOwnClient } from "../party/own-clients.ts";
-import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
+import { governed, type Invocation, invocationOf, reading } from "../proposal/connection.ts";
 import { clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, parseName, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
-import { administered } from "../view/administrators.ts";
+import { administratorsOf } from "../view/administrators.ts";
 import { listCommand } from "./client-list.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -106,9 +106,7 @@ function prefixesOf(
 
 function addCommand(io: Io): Command {
   return withRights(new Command("add"))
-    .description(
-      "add a client to your party without administrator approval; its rights cannot exceed yours (needs level 7)",
-    )
+    .description("add a client to your party without administrator approval; its rights cannot exceed yours")
     .argument("<file>", "the new client's key file; it is created if it does not exist")
     .requiredOption("--name <name>", "PARTY/LABEL, with your party", parseName)
     .addHelpText(
@@ -182,12 +180,12 @@ function grantCommand(io: Io): Command {
       const expiresMs = expires === undefined ? keptMs : (await clusterTimeMs(invocation, options)) + expires;
       const shown = { id, keys: hex(keys), read: read.map(prefixJson), write: write.map(prefixJson) };
       await submitChange(invocation, options, {
-        kind: "setting",
-        change: () => ({ type: "grant", keys, read, write, expiresMs, name }),
-        outcome: {
+        change: { type: "grant", keys, read, write, expiresMs, name },
+        manner: "quiet",
+        outcome: () => ({
           json: { ...shown, expires: expiresMs ? timeText(expiresMs) : null },
           text: `granted ${id} (${rightsText({ read, write, expiresMs: expiresMs ?? null })})`,
-        },
+        }),
       });
     });
 }
@@ -245,7 +243,9 @@ async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: Pro
   const { globals } = invocation;
   const caller = signOnly === undefined ? invocation : { ...invocation, globals: { ...globals, timeout: OFFLINE_MS } };
   try {
-    return await administered(caller, adminKey, ({ nowMs }) => Math.floor(nowMs));
+    return await governed(caller, { keys: await administratorsOf(caller, adminKey), signs: true }, ({ nowMs }) =>
+      Math.floor(nowMs),
+    );
   } catch (error) {
     if (signOnly === undefined || !(error instanceof QuorateError)) throw error;
     return Date.now();
@@ -281,14 +281,10 @@ function revokeCommand(io: Io): Command {
       };
       if (own)
         return await writeOut(io, `${invocation.format === "json" ? JSON.stringify(outcome.json) : outcome.text}\n`);
-      if (others.length > 0 && options.signOnly !== undefined)
-        throw usageError(
-          `--sign-only supports only one change; use --propose, or revoke each of these: ${ids.join(", ")}`,
-        );
       await submitChange(invocation, options, {
-        kind: "setting",
-        change: () => ({ type: "revoke", id, others }),
-        outcome,
+        change: { type: "revoke", id, others },
+        manner: "quiet",
+        outcome: () => outcome,
       });
     });
 }
@@ -324,8 +320,8 @@ function limitCommand(io: Io): Command {
       helpTail({
         notes:
           "Replicas keep the sessions of this many clients, and evict the least recently used client when there are more. In a cluster\n" +
-          "created with kv init --clients listed, this is also the maximum number of clients with rights. The command needs level 1\n" +
-          "(kv view upgrade). The new limit overrides maxClients in cluster.json; the file does not change. A replica's /status endpoint\n" +
+          "created with kv init --clients listed, this is also the maximum number of clients with rights. The new\n" +
+          "limit overrides maxClients in cluster.json; the file does not change. A replica's /status endpoint\n" +
           "shows the current limit.",
         json: `{"maxClients":50000}; ${PROPOSED_JSON}`,
         examples: ["kv client limit 50000"],
@@ -334,9 +330,9 @@ function limitCommand(io: Io): Command {
     .action(async (maxClients: number, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       await submitChange(invocation, options, {
-        kind: "setting",
-        change: () => ({ type: "limitClients", maxClients }),
-        outcome: { json: { maxClients }, text: `at most ${maxClients} clients` },
+        change: { type: "limitClients", maxClients },
+        manner: "quiet",
+        outcome: () => ({ json: { maxClients }, text: `at most ${maxClients} clients` }),
       });
     });
 }

@@ -2,6 +2,7 @@
  * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access needs a check, because every
  * program that gets in has all rights of its key.
  */
+
 import { readFileSync, statSync } from "node:fs";
 import { Command, Option } from "commander";
 import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
@@ -17,11 +18,12 @@ import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
 import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
+import { governed } from "../proposal/connection.ts";
 import { usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { oneLine } from "../terminal/text.ts";
-import { administered, administratorsOf } from "../view/administrators.ts";
+import { administratorsOf } from "../view/administrators.ts";
 
 const TIMEOUT_MS = 10_000;
 
@@ -139,7 +141,11 @@ function userOf(user: string | undefined, passwordFile: string): NonNullable<Lis
 async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
   const caller = { globals, io, cluster: chooseCluster(globals) };
   await administratorsOf(caller, adminKey);
-  return (replica) => administered(caller, adminKey, (opened) => opened.moveLeader(replica));
+  const { moveLeader } = await import("../../admin/route/leader-move.ts");
+  return async (replica) =>
+    await governed(caller, { keys: await administratorsOf(caller, adminKey), signs: true }, ({ route }) =>
+      moveLeader(route, replica, {}),
+    );
 }
 
 /** Omits replicas that do not respond in time. */

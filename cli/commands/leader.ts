@@ -25,7 +25,6 @@ function moveCommand(io: Io): Command {
   return settingCommand("move")
     .description("transfer leadership to another replica without losing requests")
     .addArgument(new Argument("<id>", "id of the new leader").argParser(integerIn({ min: 0, max: 65_535 })))
-    .option("--force", "move even if too few members are running to complete a leader change")
     .addHelpText(
       "after",
       helpTail({
@@ -41,16 +40,13 @@ function moveCommand(io: Io): Command {
     .action(async (replica: number, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       await submitChange(invocation, options, {
-        kind: "setting",
-        change: () => ({ type: "moveLeader", replica }),
-        async outcome(administration) {
-          const move = await administration.prepareMove(replica);
-          return async () => {
-            const { leader, previous } = await move();
-            const before =
-              previous === leader ? " already" : previous === null ? "" : ` instead of replica ${previous}`;
-            return { json: { leader, previous }, text: `replica ${leader} leads${before}` };
-          };
+        change: { type: "moveLeader", replica },
+        manner: "quiet",
+        async outcome({ leader: previous }, route) {
+          const { awaitLeader } = await import("../../admin/route/leader-move.ts");
+          await route.call({}, (wait) => awaitLeader(route, replica, wait));
+          const before = previous === replica ? " already" : previous === null ? "" : ` instead of replica ${previous}`;
+          return { json: { leader: replica, previous }, text: `replica ${replica} leads${before}` };
         },
       });
     });

@@ -104,7 +104,7 @@ function setCommand(io: Io): Command {
       const known = await reading(invocation, options, knownTo);
       const names = wanted.map(({ who, name }): KeyName => ({ key: keyOf(who, known), name }));
       if (new Set(names.map(({ key }) => key)).size < names.length) throw usageError("the same key is given twice");
-      await submitChange(invocation, options, { kind: "reviewed", change: () => ({ type: "name", names }) });
+      await submitChange(invocation, options, { change: { type: "name", names }, manner: "shown" });
     });
 }
 

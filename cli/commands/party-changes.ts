@@ -5,20 +5,13 @@
 
 import { Command, Option } from "commander";
 import type { Governance } from "../../admin/governance.ts";
-import type { JoiningParty, ProposedChange } from "../../admin/steps.ts";
+import type { JoiningParty, ProposedChange } from "../../admin/route/steps.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf, reading } from "../proposal/connection.ts";
 import { submitJoint, withJointOptions } from "../proposal/joint.ts";
-import {
-  dropOldClientsOption,
-  forceOption,
-  PROPOSED_JSON,
-  type ProposeOptions,
-  withPropose,
-  withWait,
-} from "../proposal/options.ts";
+import { forceOption, PROPOSED_JSON, type ProposeOptions, withPropose, withWait } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { NO_CLIENTS_WARNING } from "../signers/connecting.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -34,7 +27,7 @@ interface PartyOptions extends ProposeOptions {
 const JOINS =
   "The new party runs kv party init --join, starts kv-server, and sends its party file. Each approver confirms the keys in the\n" +
   "proposal with that party. The last approval waits until the new replica has fetched the state.";
-const LEAVES = "The party's named clients lose their rights.\n" + "Unnamed clients are listed and keep their rights.";
+const LEAVES = "The party's named clients lose their rights. Unnamed clients are listed and keep their rights.";
 
 function partyChange(name: string, description: string, help: { notes: string; examples: string[] }): Command {
   const threshold = new Option(
@@ -56,8 +49,7 @@ function withJoining(command: Command): Command {
     "rights of the new party's client: read everything and write under NAME/ (own) or anywhere (all), or no rights";
   return withWait(command)
     .argument("<party.json>", "the file that kv party init --join wrote for the new party")
-    .addOption(new Option("--clients <rights>", text).choices(["own", "all", "none"]).default("own"))
-    .addOption(dropOldClientsOption());
+    .addOption(new Option("--clients <rights>", text).choices(["own", "all", "none"]).default("own"));
 }
 
 const lowerCase = (word: string): string => word.toLowerCase();
@@ -106,8 +98,8 @@ export function partyChangeCommands(io: Io): Command[] {
     .argument("<name>", "the party to remove")
     .addOption(successorOption());
   const remove = partyChange("remove", "remove a party: its replica, its administrator and its clients", {
-    notes: `If too few replicas would remain for the current f, f is lowered first.\n${LEAVES}`,
-    examples: ["kv party remove dave --propose", "kv party remove dave --successor alice --propose"],
+    notes: `If too few replicas would remain for the current f, f is lowered first. If it falls to 0, this command and each approval need --force.\n${LEAVES}`,
+    examples: ["kv party remove dave --propose --force", "kv party remove dave --successor alice --propose"],
   })
     .argument("<name>", "the party to remove")
     .addOption(successorOption());
@@ -143,7 +135,7 @@ async function changeParties(io: Io, command: Command, change: ProposedChange): 
   const options = command.opts<PartyOptions>();
   if (options.clients === "none") writeErr(io, `warning: ${NO_CLIENTS_WARNING}\n`);
   if (change.type !== "addParty") writeErr(io, await reading(invocation, options, unnamedClientsText));
-  await submitChange(invocation, options, { kind: "reviewed", change: () => change });
+  await submitChange(invocation, options, { change, manner: "confirmed" });
 }
 
 /** Warns about unnamed clients: their owner is unknown, so the departing party may hold their keys. */

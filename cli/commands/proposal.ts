@@ -14,7 +14,7 @@ const PROPOSAL_JSON =
   '{"id","state":"pending"|"approved"|"partly-done"|"done"|"void"|"expired"|"superseded","reason","approvals":[{"key","name","castMs"}],' +
   '"rejections","needed":3,"steps":[{"state","reason"}],"review":{"title","note","number","notAfterMs","dropsOldClients",' +
   '"steps":[{"type","title","fields":[{"label","value"}],"notes","fault"}],"parties","refusals","risks","warnings"}}';
-const FORCE_STOP = ["--force", "submit a change that could stop the cluster permanently"] as const;
+const FORCE_STOP = ["--force", "submit a change that would stop the cluster"] as const;
 const AS_SHOW = "the same as kv proposal show";
 
 export function proposalCommand(io: Io): Command {
@@ -136,7 +136,7 @@ function rejectCommand(io: Io): Command {
       const invocation = invocationOf(io, command);
       const { linesText, standingLines, withheldLines } = await import("../proposal/text.ts");
       const keys = await administratorsOf(invocation, options.adminKey);
-      const info = await governed(invocation, keys, (governance) => governance.reject(id));
+      const info = await governed(invocation, { keys }, (governance) => governance.reject(id));
       const next =
         "the other administrators see your rejection in kv proposal list; it does not block them, so tell them your reasons";
       await writeOut(
@@ -181,7 +181,7 @@ function logCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "The log contains all membership changes and, at level 6 and above, every other administrative change, whether or not it was\n" +
+          "The log contains every administrative change, whether or not it was\n" +
           "proposed. It shows the current names. -o table prints one line per change.",
         json:
           '{"entries":[{"instance","time","executed":true,"refusal":null,"signers":[{"key","name"}],"number","notAfterMs",' +
@@ -244,14 +244,14 @@ function importCommand(io: Io): Command {
     .argument("<file>", "file that kv proposal export wrote; - for stdin")
     .option(...READER_KEY_OPTION)
     .option("--yes", "do not ask for confirmation if the file's names differ from the cluster's")
-    .option("--force", "submit a change that could stop the cluster permanently, or whose review needs --force")
+    .addOption(forceOption())
     .addOption(withoutOption())
     .addHelpText(
       "after",
       helpTail({
         notes:
-          "If the file's names of replicas, administrators or affected clients differ from the cluster's, its signers may have been misled.\n" +
-          "The command then shows the true review, and submits nothing until you confirm it.",
+          "The command reviews the proposal with the cluster's state, which its signers could not see. If that shows a risk, it prints the\n" +
+          "review, and submits nothing without --force. Names in the file that differ from the cluster's are such a risk, and also need confirmation.",
         json: AS_SHOW,
         examples: ["kv proposal import p.json"],
       }),

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
+import type { ProposedChange } from "../../admin/route/steps.ts";
 import type { HistoryLimits } from "../../client/base/kv-types.ts";
 import { historyText } from "../../client/base/text.ts";
 import { type ClusterChoice, knownView, newestFile } from "../../client/files/known-cluster.ts";
@@ -13,7 +14,6 @@ import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
-import type { Outcome } from "../proposal/text.ts";
 import { connectingKey } from "../signers/connecting.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -92,15 +92,16 @@ function setCommand(io: Io): Command {
       const invocation = invocationOf(io, command);
       const { globals, cluster } = invocation;
       const all = seconds && changes && bytes ? { seconds, changes, bytes } : null;
-      const next = async (): Promise<HistoryLimits> =>
-        all ?? { ...(await limitsInForce(globals, io, { cluster, adminKey })), ...named };
-      const outcomeOf = (limits: HistoryLimits): Outcome => ({ json: limits, text: historyText(limits) });
+      let limits = all as HistoryLimits;
+      const reread = async (): Promise<ProposedChange> => {
+        limits = { ...(await limitsInForce(globals, io, { cluster, adminKey })), ...named };
+        return { type: "limitHistory", limits };
+      };
       await submitChange(invocation, options, {
-        kind: "setting",
-        change: async () => ({ type: "limitHistory", limits: await next() }),
-        outcome: all
-          ? outcomeOf(all)
-          : async (administration) => () => administration.changeHistory(next).then(outcomeOf),
+        change: all ? { type: "limitHistory", limits } : reread,
+        rereads: !all,
+        manner: "quiet",
+        outcome: () => ({ json: limits, text: historyText(limits) }),
       });
     });
 }

@@ -21,7 +21,8 @@ import { helpTail } from "../input/globals.ts";
 import { isPipe } from "../input/piped-files.ts";
 import { invocationOf, type Command as Signing } from "../proposal/connection.ts";
 import { forceOption, type ProposeOptions, STEPS_OPTION, withoutOption, withWait } from "../proposal/options.ts";
-import { type Io, writeVerbatim } from "../terminal/io.ts";
+import { ask } from "../terminal/ask.ts";
+import { type Io, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 import { orderIn, outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
@@ -61,8 +62,8 @@ export function signCommand(io: Io): Command {
       if (isProposalFile(bytes)) return await signProposalFile(signing, path, bytes);
       const order = orderIn(bytes, path, clusterOf(nodeCrypto, signing.cluster.file).id);
       if (order.type === "addresses") return await signAddresses(signing, path, order.list);
-      const { signStatementFile } = await import("../proposal/statement-file.ts");
-      await signStatementFile(signing, path, order.signed);
+      const { signStepsFile } = await import("../proposal/signing.ts");
+      await signStepsFile(signing, path, order.signed);
     });
 }
 
@@ -88,25 +89,17 @@ async function signAddresses(command: Signing, path: string, given: SignedAddres
     throw new QuorateError("REFUSED", `this cannot be signed: ${ahead}`, { reason: "NUMBER_AHEAD" });
   const refusal = ahead ? `cannot be signed: ${ahead}\n` : "";
   const text = `${listText({ chain, list: given })}for view ${given.view}, number ${given.number}\n${refusal}`;
-  const summary = `set the addresses of the replicas of view ${view.id}, as listed above`;
-  const deliver = async (list: SignedAddressList): Promise<void> => {
-    writeOrderFile(io, path, view.cluster, { type: "addresses", list });
-    if (!isSignedList(nodeCrypto, chain, list, view))
-      return await writeVerbatim(io, signatureProgressText(path, view, { ...list, io, globals }));
-    await putInForce(cluster, chain, list);
-    const file = addressesBeside(cluster.path);
-    const json = `${JSON.stringify({ done: true, file })}\n`;
-    await writeVerbatim(io, globals.output === "json" ? json : stepsText(file, { chain, list }, command));
-  };
-  const { runSequence } = await import("../proposal/sequence.ts");
-  await runSequence(command, {
-    contact: null,
-    review: () => ({ text, summary, asks: true }),
-    async sign() {
-      const keys = await administratorsOf(command, options.adminKey);
-      requireAdministrators(view, keys, { least: 1 });
-      const list = await signWith(nodeCrypto, keys, (by) => countersignList(nodeCrypto, view, given, by));
-      return { deliver: () => deliver(list) };
-    },
-  });
+  if (options.dryRun) return writeReport(io, "stdout", text);
+  writeReport(io, "stderr", text);
+  if (!options.yes) await ask(io, [`set the addresses of the replicas of view ${view.id}, as listed above`]);
+  const keys = await administratorsOf(command, options.adminKey);
+  requireAdministrators(view, keys, { least: 1 });
+  const list = await signWith(nodeCrypto, keys, (by) => countersignList(nodeCrypto, view, given, by));
+  writeOrderFile(io, path, view.cluster, { type: "addresses", list });
+  if (!isSignedList(nodeCrypto, chain, list, view))
+    return await writeVerbatim(io, signatureProgressText(path, view, { have: list.signatures.length, io, globals }));
+  await putInForce(cluster, chain, list);
+  const file = addressesBeside(cluster.path);
+  const json = `${JSON.stringify({ done: true, file })}\n`;
+  await writeVerbatim(io, globals.output === "json" ? json : stepsText(file, { chain, list }, command));
 }

@@ -2,7 +2,7 @@
 
 import { Command, Option } from "commander";
 import type { KeyName } from "../../admin/review/standard-steps.ts";
-import type { MembershipChange } from "../../admin/steps.ts";
+import type { MembershipChange } from "../../admin/route/steps.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
@@ -22,15 +22,7 @@ import { integerIn } from "../input/numbers.ts";
 import { readJson, signKeyIn } from "../input/public-keys.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { knownMember } from "../proposal/keys.ts";
-import {
-  dropOldClientsOption,
-  forceOption,
-  nameOption,
-  type ProposeOptions,
-  parseName,
-  withPropose,
-  withWait,
-} from "../proposal/options.ts";
+import { forceOption, nameOption, type ProposeOptions, parseName, withPropose, withWait } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { parseValidityMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -39,7 +31,7 @@ import { counted } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
 import { setAddressesCommand } from "../view/set-addresses.ts";
-import { viewJson, viewText } from "../view/text.ts";
+import { planOutcome, viewJson, viewText } from "../view/text.ts";
 import { upgradeCommand } from "./view-upgrade.ts";
 
 export function viewCommand(io: Io): Command {
@@ -133,27 +125,22 @@ function proposable(name: string, description: string, examples: readonly string
     .option("--yes", "do not ask for confirmation")
     .option(
       "--valid-for <duration>",
-      "how long the signed change is valid (default: 10m; with --propose 7d, with --sign-only 24h; at most 30d)",
+      "how long the signed change is valid (default: 11m more than --wait; with --propose 7d, with --sign-only 24h; at most 30d)",
       parseValidityMs,
     )
     .option(...SIGN_ONLY_OPTION)
     .addHelpText(
       "after",
       helpTail({
-        notes:
-          "If too few replicas would be running afterwards, the command warns; on a terminal it then asks for confirmation even with --yes.",
+        notes: "If too few replicas would be running afterwards, the command needs --force.",
         json:
           '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +
-          '"after":{…}}, and "warnings":[{"code","text"}] if members are absent; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}; ' +
+          '"after":{…}}, and "warnings":[{"code","text"}] if there are any; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}; ' +
           "with --propose, the same as kv proposal show",
         examples,
       }),
     );
   return withPropose(command).addOption(forceOption());
-}
-
-function withReadiness(command: Command): Command {
-  return withWait(command).addOption(dropOldClientsOption());
 }
 
 /** `to` is the address that the change gives to a member. */
@@ -165,7 +152,18 @@ async function submit(
 ): Promise<void> {
   const invocation = invocationOf(io, command, ["simple", "table", "json"]);
   if (to) await followOnlyMember(invocation.globals, io, invocation.cluster, to);
-  await submitChange(invocation, command.opts(), { kind: "membership", change });
+  await submitChange(invocation, command.opts(), {
+    change,
+    manner: "confirmed",
+    preview: (draft) => planOutcome(draft, false),
+    outcome(draft, { view }) {
+      const line = `view ${view.id}: n=${view.n} f=${view.f} quorum=${view.quorum}`;
+      return {
+        json: planOutcome(draft, true).json,
+        text: invocation.format === "table" ? viewText(view, null).trimEnd() : line,
+      };
+    },
+  });
 }
 
 /** @throws CommandExit (usage) unless there is one name for each key, or none */
@@ -179,7 +177,7 @@ function namesOf(keys: readonly Uint8Array[], names: readonly string[] = []): Ke
 }
 
 function addCommand(io: Io): Command {
-  return withReadiness(
+  return withWait(
     proposable("add", "add a running replica that was prepared with kv init --join", [
       "kv view add replica-4/join.json --yes",
     ]),
@@ -199,7 +197,7 @@ function removeCommand(io: Io): Command {
 }
 
 function replaceCommand(io: Io): Command {
-  return withReadiness(
+  return withWait(
     proposable("replace", "replace a replica with a new one in a single step", [
       "kv view replace 2 replica-4/join.json",
     ]),
@@ -241,7 +239,7 @@ function setAddressCommand(io: Io): Command {
 }
 
 function rotateKeyCommand(io: Io): Command {
-  return withReadiness(
+  return withWait(
     proposable("rotate-key", "activate the new replica keys created by kv init --rotate-key", [
       "kv view rotate-key replica-2/rotate.json",
     ]),
@@ -274,7 +272,7 @@ function setAdministratorsCommand(io: Io): Command {
       ),
     )
     .addOption(
-      new Option("--name <name...>", "a name for each key, in the same order (needs level 6)").argParser(
+      new Option("--name <name...>", "a name for each key, in the same order").argParser(
         (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), parseName(name)],
       ),
     )

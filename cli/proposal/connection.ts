@@ -4,17 +4,20 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Command as Parsed } from "commander";
 import type { Governance } from "../../admin/governance.ts";
+import { askerOf } from "../../admin/members/admin-port.ts";
 import type { AdministratorKey } from "../../admin/signers/signer.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
-import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { chooseCluster, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
-import { withConnection } from "../signers/connecting.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { networkOf } from "../cluster/session.ts";
+import { chooseCluster, DEFAULT_TIMEOUT_MS, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
+import { type Caller, withConnection } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 import type { Format, Io } from "../terminal/io.ts";
-import { sessionOptionsOf } from "../view/administrators.ts";
+import { anyPortOf } from "../view/levels.ts";
 import type { ProposeOptions } from "./options.ts";
 
 export interface Invocation {
@@ -39,19 +42,29 @@ export function invocationOf(io: Io, command: Parsed, formats: readonly Format[]
   return { io, globals, format, cluster: chooseCluster(globals) };
 }
 
-/** All keys vote; `identity` is the one that connects. */
+/** All `keys` vote. With `signs`, they must be administrators'. */
 export async function governed<T>(
-  invocation: Invocation,
-  keys: readonly AdministratorKey[],
-  use: (governance: Governance, identity: Identity) => Promise<T>,
+  invocation: Caller,
+  { keys, signs = false }: { readonly keys: readonly AdministratorKey[]; readonly signs?: boolean },
+  use: (governance: Governance) => T | Promise<T>,
 ): Promise<T> {
+  const { globals, io, cluster } = invocation;
   const { Governance } = await import("../../admin/governance.ts");
-  const session = {
-    ...(await sessionOptionsOf(invocation)),
-    voters: keys,
-    statusTimeoutMs: invocation.globals.timeout,
+  const open = async (identity: Identity): Promise<Governance> => {
+    const network = await networkOf(io, askerOf(cluster.file.clusterId, identity));
+    const session = {
+      cluster: cluster.file,
+      views: viewStoreOf(cluster),
+      crypto: nodeCrypto,
+      transport: network.transport,
+    };
+    const times = { timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS, statusTimeoutMs: globals.timeout };
+    return await Governance.open(
+      { ...session, ...times, identity, voters: keys, anyPort: anyPortOf(network) },
+      { signs },
+    );
   };
-  return await withConnection(invocation, keys, (identity) => Governance.open({ ...session, identity }), use);
+  return await withConnection(invocation, keys, open, use);
 }
 
 /**
@@ -61,7 +74,7 @@ export async function governed<T>(
 export async function reading<T>(
   invocation: Invocation,
   { adminKey }: { readonly adminKey?: readonly string[] | undefined },
-  use: (governance: Governance, identity: Identity) => Promise<T>,
+  use: (governance: Governance) => Promise<T>,
 ): Promise<T> {
   const at = (name: string): string => join(dirname(invocation.cluster.path), name);
   // A public key connects with client.key too, and explains a refusal.
@@ -72,9 +85,9 @@ export async function reading<T>(
     const key = await readAdministratorKey(invocation, path, readConnectingKeyFile);
     let connected = false;
     try {
-      return await governed(invocation, [key], (governance, identity) => {
+      return await governed(invocation, { keys: [key] }, (governance) => {
         connected = true;
-        return use(governance, identity);
+        return use(governance);
       });
     } catch (error) {
       const refused = !connected && error instanceof QuorateError && error.code === "REFUSED";

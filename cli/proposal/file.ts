@@ -2,26 +2,24 @@
 
 import {
   PROPOSAL_FILE_BYTES_MAX,
-  type ProposalFile,
   proposalFileText,
   readProposalFile,
   withApproval,
 } from "../../admin/ballots/proposal-file.ts";
-import { offlineReviewOf, type ProvenName, proofLines } from "../../admin/review/offline.ts";
-import type { Review } from "../../admin/review/review.ts";
+import { offlineReviewOf, proofLines } from "../../admin/review/offline.ts";
+import { consent } from "../../admin/route/draft.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { isChartered } from "../../protocol/governance/charter.ts";
 import { outputName, readInput, writeOutput } from "../input/piped-files.ts";
 import { APPROVE } from "../terminal/ask.ts";
 import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import type { Command, Invocation } from "./connection.ts";
+import type { Command } from "./connection.ts";
+import { printDryRun, withDialogue } from "./dialogue.ts";
 import { readProvenNames } from "./name-proofs.ts";
-import { runSequence } from "./sequence.ts";
 import { linesText, screenText } from "./text.ts";
 
 /** Reads at most the maximum size of a proposal file. @throws QuorateError CONFIG_MISSING */
@@ -34,29 +32,16 @@ export function signedFileBytes(path: string): Uint8Array {
   }
 }
 
-/** @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH */
-export async function proposalFileIn({ cluster }: Invocation, path: string, bytes: Uint8Array): Promise<ProposalFile> {
-  return readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(cluster) });
-}
-
-export function reviewOffline(
-  { cluster }: Invocation,
-  { proposal, chain, names: claimed }: ProposalFile,
-  proven: ReadonlyMap<string, ProvenName> = new Map(),
-): Review {
-  const chartered = isChartered(cluster.file);
-  return offlineReviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), chain, chartered, claimed, proven });
-}
-
 const UNKNOWN = "warning: later renamings, later views and other proposals cannot be checked offline";
 const UNCHECKED = "warning: the members' releases cannot be checked offline; kv proposal import checks them";
-const NOT_ASKED = "warning: cannot check offline which members are running; kv proposal show checks this";
+const NOT_ASKED = "warning: cannot check offline which members are running; kv proposal import checks this";
 
 export async function signProposalFile(command: Command, path: string, bytes: Uint8Array): Promise<void> {
   const { io, format, options } = command;
-  let file = await proposalFileIn(command, path, bytes);
+  let file = readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(command.cluster) });
+  const { proposal, chain, names: claimed } = file;
   const proven = readProvenNames(command, { path, file });
-  const review = reviewOffline(command, file, proven);
+  const review = offlineReviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), chain, claimed, proven });
   const unknown = [
     ...proofLines(proven),
     UNKNOWN,
@@ -64,23 +49,17 @@ export async function signProposalFile(command: Command, path: string, bytes: Ui
     ...(review.steps.some(({ type }) => type === "reconfigure") ? [NOT_ASKED] : []),
   ];
   const text = screenText(command, review, { above: [...unknown, `proposal ${review.id}`] });
-  const deliver = (): Promise<void> => {
-    writeOutput(io, path, proposalFileText(file));
-    const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
-    const lines = [
-      `${outputName(path)} has ${signatures} of ${needed} approvals`,
-      `take it to a machine that can reach the cluster, and run: kv proposal import ${shellPath(outputName(path))}`,
-    ];
-    const json = JSON.stringify({ file: path, signatures, needed, id: file.id });
-    return writeVerbatim(io, linesText(format === "json" ? [json] : lines));
-  };
-  await runSequence(command, {
-    contact: null,
-    review: () => ({ text, json: { review }, review, asks: true, question: APPROVE }),
-    async sign() {
-      for (const administrator of await administratorsOf(command, options.adminKey))
-        file = await withApproval(nodeCrypto, file, { administrator, nowMs: Date.now() });
-      return { deliver };
-    },
-  });
+  if (options.dryRun) return await printDryRun(command, { text, json: { review } });
+  const draft = { proposal, review, view: chain.newest };
+  await withDialogue(command, { screen: () => text, question: APPROVE }, (given) => consent(draft, given));
+  for (const administrator of await administratorsOf(command, options.adminKey))
+    file = await withApproval(nodeCrypto, file, { administrator, nowMs: Date.now() });
+  writeOutput(io, path, proposalFileText(file));
+  const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
+  const lines = [
+    `${outputName(path)} has ${signatures} of ${needed} approvals`,
+    `take it to a machine that can reach the cluster, and run: kv proposal import ${shellPath(outputName(path))}`,
+  ];
+  const json = JSON.stringify({ file: path, signatures, needed, id: file.id });
+  await writeVerbatim(io, linesText(format === "json" ? [json] : lines));
 }

@@ -1,11 +1,11 @@
 /** The options that turn a write command into a joint write. */
 import { type Command, Option } from "commander";
-import type { JointChange } from "../../admin/joint-steps.ts";
+import type { JointChange } from "../../admin/route/joint-steps.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 import { invocationOf } from "./connection.ts";
-import { type ProposeOptions, withPropose } from "./options.ts";
+import { forceOption, type ProposeOptions, withPropose } from "./options.ts";
 import { submitChange } from "./submit.ts";
 
 export interface JointOptions extends ProposeOptions {
@@ -15,8 +15,7 @@ export interface JointOptions extends ProposeOptions {
 export function withJointOptions(command: Command, { compares = true } = {}): Command {
   withPropose(command).option(...ADMIN_KEY_OPTION);
   const noCompare = new Option("--no-compare", "apply the joint write even if its keys change before it is approved");
-  const force = new Option("--force", "allow a non-standard joint write, such as one that changes several rules");
-  return compares ? command.addOption(noCompare).addOption(force) : command;
+  return (compares ? command.addOption(noCompare) : command).addOption(forceOption());
 }
 
 /** Whether the command should propose a joint write instead of writing as a client. @throws CommandExit (usage) */
@@ -31,5 +30,8 @@ export function proposes(options: JointOptions & { readonly receipt?: string }):
 export function submitJoint(io: Io, command: Command, change: JointChange): Promise<void> {
   const options = command.opts<JointOptions>();
   const whole = change.type === "compact" ? change : { compare: options.compare, ...change };
-  return submitChange(invocationOf(io, command), options, { kind: "reviewed", change: () => whole });
+  return submitChange(invocationOf(io, command), options, {
+    change: whole,
+    manner: io.stdin.isTTY ? "confirmed" : "shown",
+  });
 }

@@ -49,14 +49,15 @@ function readStatements(path: string): SignedStatement[] {
 /** Returns the path of the proofs; null if the proposal went to a pipe, or no statement names its keys. */
 export async function writeNameProofs(
   io: Io,
-  governance: Governance,
+  { route }: Governance,
   { path, text }: { readonly path: string; readonly text: string },
 ): Promise<string | null> {
   if (isStdout(path) || !statSync(path).isFile()) return null;
   const beside = path + NAME_PROOFS_SUFFIX;
   try {
-    const file = readProposalFile(nodeCrypto, utf8(text), { name: path, chain: governance.known.chain });
-    const statements = selectNamings(nodeCrypto, await governance.record(), namedKeysOf(nodeCrypto, file));
+    const file = readProposalFile(nodeCrypto, utf8(text), { name: path, chain: route.session.chain });
+    const { entries } = await route.parts.reads.log({ limit: Number.MAX_SAFE_INTEGER });
+    const statements = selectNamings(nodeCrypto, entries, namedKeysOf(nodeCrypto, file));
     if (statements.length === 0) return null;
     // The user has not named this path, so only earlier proofs may be overwritten.
     readStatements(beside);

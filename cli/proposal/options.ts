@@ -15,7 +15,6 @@ export interface ProposeOptions {
   readonly note?: string;
   readonly validFor?: number;
   readonly force?: true;
-  readonly dropOldClients?: true;
   readonly without?: readonly ReplicaId[];
   readonly wait?: number;
   readonly dryRun?: true;
@@ -39,10 +38,8 @@ export function withPropose(command: Command): Command {
   }
   if (!has("--yes")) command.option("--yes", "do not ask for confirmation");
   return command.option(...STEPS_OPTION).hook("preAction", () => {
-    const { propose: proposes, note, dropOldClients } = command.opts<ProposeOptions>();
-    if (!proposes && (note !== undefined || dropOldClients)) {
-      throw usageError(`${note === undefined ? "--drop-old-clients" : "--note"} can be used only with --propose`);
-    }
+    const { propose: proposes, note } = command.opts<ProposeOptions>();
+    if (!proposes && note !== undefined) throw usageError("--note can be used only with --propose");
   });
 }
 
@@ -51,6 +48,7 @@ export function settingCommand(name: string): Command {
   return withPropose(new Command(name))
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
+    .addOption(forceOption())
     .hook("preAction", (command) => {
       const { validFor, propose, signOnly } = command.opts<ProposeOptions>();
       if (validFor === undefined || propose || signOnly !== undefined) return;
@@ -65,20 +63,13 @@ export function parseName(text: string): string {
 }
 
 export function nameOption(whose: string): Option {
-  return new Option("--name <name>", `a name for ${whose}: PARTY or PARTY/LABEL (needs level 6)`).argParser(parseName);
+  return new Option("--name <name>", `a name for ${whose}: PARTY or PARTY/LABEL`).argParser(parseName);
 }
 
 export function forceOption(): Option {
   return new Option(
     "--force",
-    "allow risky changes: non-standard steps, a party with two administrator keys or more than f replicas, an unnamed administrator or replica, a removal at f = 0, or a stop of the cluster",
-  );
-}
-
-export function dropOldClientsOption(): Option {
-  return new Option(
-    "--drop-old-clients",
-    "with --propose, in a cluster created by kv init: continue even though clients whose SDK does not support level 6 will stop working",
+    "accept the risks that the review lists, such as a stop of the cluster or a party's second seat",
   );
 }
 

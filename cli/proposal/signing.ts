@@ -1,106 +1,129 @@
-/** A connection that signs statements with the available keys, and waits for a joining replica's READY. */
+/** Changes whose signatures are not posted as ballots: those that are applied at once, and files of `--sign-only`. */
 
-import { askingOver } from "../../admin/members/member-ports.ts";
-import type { Network } from "../../admin/members/network.ts";
-import { readiness } from "../../admin/members/readiness.ts";
-import { ViewAdministration } from "../../admin/view-administration.ts";
-import { systemClock } from "../../client/base/clock.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
-import { encodeStep } from "../../protocol/governance/statements.ts";
-import { reachedView } from "../../protocol/membership/address-list.ts";
-import type { Change } from "../../protocol/membership/reconfiguration.ts";
-import { encodeSignedStatement, type SignedStatement } from "../../protocol/ordering/administration.ts";
-import { type Member, memberOf } from "../../protocol/ordering/view.ts";
-import { recoveryText } from "../cluster/status-text.ts";
-import { withConnection } from "../signers/connecting.ts";
-import { waitingLines } from "../terminal/progress.ts";
-import { type AdministratorKeys, administratorsOf, sessionOptionsOf } from "../view/administrators.ts";
-import { askStatus, requireLevel } from "../view/levels.ts";
-import { SIGN_ONLY_VALID_MS } from "../view/order-file.ts";
-import type { Command } from "./connection.ts";
-import { knownMember } from "./keys.ts";
-import { type Contact, networkFor } from "./sequence.ts";
+import { Survey } from "../../admin/ballots/survey.ts";
+import { areAdministrators } from "../../admin/members/statements.ts";
+import { effectLines, stepLines, validityText } from "../../admin/review/review.ts";
+import {
+  consent,
+  countSigners,
+  type Draft,
+  isRoutine,
+  proposalIn,
+  routineDraft,
+  signSteps,
+} from "../../admin/route/draft.ts";
+import { requireReleases } from "../../admin/route/finish.ts";
+import { checkChange } from "../../admin/route/options.ts";
+import type { Applied, ChangeSource, Route } from "../../admin/route/route.ts";
+import { knownChain } from "../../client/files/known-cluster.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { SignedStatement } from "../../protocol/ordering/administration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { writeVerbatim } from "../terminal/io.ts";
+import { administratorsOf } from "../view/administrators.ts";
+import { SIGN_ONLY_VALID_MS, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
+import { type Command, governed } from "./connection.ts";
+import { findingsText, printDryRun, type Words, withDialogue } from "./dialogue.ts";
+import { type Outcome, ownCommand, printResult, screenText } from "./text.ts";
 
-const VALID_MS = 10 * 60_000;
-/** Timeout for fetching the current view while `kv` waits for a replica. */
-const FOLLOW_MS = 2_000;
-
-export interface Signing extends Contact {
-  readonly command: Command;
-  readonly connection: ViewAdministration;
-  readonly network: Network;
+/** What differs between the commands. Only `change` applies to a proposal. */
+export interface Submission {
+  readonly change: ChangeSource;
+  /** See `ApplyOptions`. */
+  readonly rereads?: boolean;
+  /** Whether the user sees the review and confirms it. A `quiet` change shows only its findings. */
+  readonly manner: "quiet" | "shown" | "confirmed";
+  /** What is printed above the review, and the JSON of `--dry-run`. */
+  readonly preview?: (draft: Draft) => Outcome;
+  /** By default, it lists the steps. */
+  readonly outcome?: (applied: Applied, route: Route) => Outcome | Promise<Outcome>;
 }
 
-/** If `partial`, one key is enough, because other administrators will add their signatures. */
-export async function withSigning<T>(
-  command: Command,
-  { partial, keys }: { readonly partial: boolean; readonly keys?: AdministratorKeys },
-  use: (signing: Signing) => T | Promise<T>,
-): Promise<T> {
-  const { adminKey, validFor: validMs = partial ? SIGN_ONLY_VALID_MS : VALID_MS } = command.options;
-  const administrators = keys ?? (await administratorsOf(command, adminKey));
-  const session = { ...(await sessionOptionsOf(command)), administrators, validMs, partial };
-  const open = (identity: Identity) => ViewAdministration.open({ ...session, identity });
-  return await withConnection(command, administrators, open, async (connection, identity) =>
-    use({ command, connection, identity, network: await networkFor(command, { connection, identity }) }),
+function reviewText(command: Command, { review }: Draft, validity: boolean): string {
+  const fields = [...effectLines(review), ...(validity ? [validityText(review)] : []), ...stepLines(review)];
+  return screenText(command, review, { fields, above: [], validity });
+}
+
+function stepsJson({ review: { steps, effects, warnings, risks } }: Draft, applied: boolean): object {
+  return { applied, steps, effects, ...(risks.length + warnings.length > 0 && { warnings: [...risks, ...warnings] }) };
+}
+
+export async function signChange(command: Command, submission: Submission): Promise<void> {
+  const { change, rereads, manner, preview, outcome } = submission;
+  const { adminKey, dryRun, signOnly, validFor: validMs = SIGN_ONLY_VALID_MS } = command.options;
+  const fullScreen = (draft: Draft): string => (preview?.(draft).text ?? "") + reviewText(command, draft, false);
+  const words: Words = { screen: manner === "quiet" ? findingsText : fullScreen, asks: () => manner === "confirmed" };
+  const keys = await administratorsOf(command, adminKey);
+  const chain = await knownChain(command.cluster);
+  if (
+    signOnly !== undefined &&
+    typeof change !== "function" &&
+    isRoutine(change) &&
+    areAdministrators(chain.newest, keys)
+  ) {
+    // So an offline key can begin a change. The next signer sees the online review.
+    checkChange(change);
+    const draft = routineDraft(nodeCrypto, change, { chain, nowMs: Date.now(), highest: 0 }, { validMs });
+    await withDialogue(command, words, (options) => consent(draft, options));
+    return await writeSteps(command, signOnly, draft.view, await signSteps(nodeCrypto, draft, { keys }));
+  }
+  await governed(command, { keys, signs: true }, ({ route }) =>
+    withDialogue(command, words, (given) =>
+      route.call(given, async (options) => {
+        if (dryRun) {
+          const draft = await route.build(change, options);
+          await requireReleases(route.parts, draft.review.raisesLevelTo, options);
+          return await printDryRun(command, {
+            text: fullScreen(draft),
+            json: preview?.(draft).json ?? stepsJson(draft, false),
+          });
+        }
+        if (signOnly !== undefined) {
+          const draft = await route.build(change, { ...options, validMs }, { brief: true });
+          return await writeSteps(command, signOnly, draft.view, await route.sign(draft, options));
+        }
+        const draft = await route.apply(change, { ...options, rereads });
+        const text = `the change was applied; see: ${ownCommand(command, "proposal log")}`;
+        await printResult(command, (await outcome?.(draft, route)) ?? { json: stepsJson(draft, true), text });
+      }),
+    ),
   );
 }
 
-interface Waiting {
-  /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
-  readonly replan?: () => Promise<void>;
-  /**
-   * A pre-signed invitation, or null to send none. With a pre-signed one, any READY is accepted, because the change is
-   * signed later.
-   */
-  readonly invitation?: SignedStatement | null;
-  readonly waitMs?: number;
-  /** How many steps will be signed after the invitation. */
-  readonly later?: number;
+/** `kv sign` for a file of `--sign-only`. The last signature applies the change. */
+export async function signStepsFile(
+  command: Command,
+  path: string,
+  earlier: readonly SignedStatement[],
+): Promise<void> {
+  const proposal = proposalIn(earlier, path);
+  const keys = await administratorsOf(command, command.options.adminKey);
+  const screen = (draft: Draft): string => reviewText(command, draft, true);
+  await governed(command, { keys, signs: true }, ({ route }) =>
+    withDialogue(command, { screen }, (given) =>
+      route.call(given, async (options) => {
+        const draft = await route.review(await Survey.take(route.parts, options), proposal, options);
+        const { number, notAfterMs, steps, effects, warnings, risks } = draft.review;
+        const json = { done: false, number, notAfterMs, change: steps[0], steps, effects, warnings, risks };
+        if (command.options.dryRun) return await printDryRun(command, { text: screen(draft), json });
+        const isDone = draft.states.every(({ state }) => state === "done");
+        const signed = isDone ? earlier : await route.sign(draft, options, earlier);
+        if (!isDone && countSigners(signed) < draft.view.administratorThreshold)
+          return await writeSteps(command, path, draft.view, signed);
+        writeOrderFile(command.io, path, draft.view.cluster, { type: "statement", signed });
+        await route.send(draft, signed, options);
+        await printResult(command, { json: { done: true }, text: "done" });
+      }),
+    ),
+  );
 }
 
-/** Returns the change with its READY, if it needs one. @throws QuorateError TIMEOUT */
-export async function awaitReady(
-  { command: { io, options }, connection: administration, network }: Signing,
-  change: Change,
-  { replan, invitation, waitMs, later }: Waiting,
-): Promise<Change> {
-  if (!("ready" in change)) return change;
-  let signed = invitation;
-  let renewAtMs = invitation ? Number.POSITIVE_INFINITY : 0;
-  const invite = async (member: Member): Promise<Uint8Array | null> => {
-    if (change.type === "rotateKey" || invitation === null) return null;
-    if (!signed || Date.now() >= renewAtMs) {
-      // Each signature may need a confirmation, so a signer renews the invitation only shortly before it expires.
-      if (administration.hasSigner) renewAtMs = Date.now() + 0.9 * (options.validFor ?? VALID_MS);
-      signed = await administration.sign(encodeStep("invite", member), later);
-    }
-    return encodeSignedStatement(signed);
-  };
-  const line = waitingLines(io);
-  const waiting = readiness({
-    clock: systemClock(),
-    ask: askingOver(network),
-    async howFar(at) {
-      const recovery = (await askStatus(network, at))?.recovery;
-      return recovery ? recoveryText(recovery) : null;
-    },
-    async readJoining() {
-      const view = await administration.follow(FOLLOW_MS);
-      line.erase();
-      await replan?.();
-      const member =
-        "member" in change
-          ? change.member
-          : { ...knownMember(view, change.id), signKey: change.signKey, boxKey: change.boxKey };
-      const reached = reachedView(administration.known);
-      const at = memberOf(reached, member.id) ?? member;
-      await requireLevel(network, reached, at);
-      return { view: reached, member, at, invitation: await invite(member) };
-    },
-    accepts: (ready) => Boolean(invitation) || administration.accepts({ ...change, ready }),
-    waitMs: waitMs ?? options.wait,
-    onProgress: line.say,
-  });
-  return { ...change, ready: await waiting.finally(line.erase) };
+function writeSteps(
+  { io, globals }: Command,
+  path: string,
+  view: View,
+  signed: readonly SignedStatement[],
+): Promise<void> {
+  writeOrderFile(io, path, view.cluster, { type: "statement", signed });
+  return writeVerbatim(io, signatureProgressText(path, view, { have: countSigners(signed), io, globals }));
 }

@@ -55,17 +55,12 @@ export function shortId(id: string, others: readonly string[] = []): string {
 
 const votersText = (voters: readonly Voter[]): string => voters.map(({ name, key }) => shownName(name, key)).join(", ");
 
-/** A finished change can alter the threshold or remove an approver, which makes the count misleading. */
-function isRecounted({ state, approvals, needed }: Pick<ProposalInfo, "state" | "approvals" | "needed">): boolean {
-  return state === "done" && approvals.length !== needed;
-}
-
 /** For a proposal that gives a seat to new keys, which must be kept even if nobody wants it any more. */
 export function withheldLines(info: ProposalInfo): string[] {
   const { notAfterMs, steps, keysToConfirm = [] } = info.review;
   const changesView = steps.some(({ type }, at) => type === "reconfigure" && info.steps[at]?.state === "waiting");
   if (!changesView || keysToConfirm.length === 0) return [];
-  return [`even if you abandon it, ${withheldText("it", { notAfterMs, named: "its new keys and replicas" })}`];
+  return [`warning: even if you abandon it, ${withheldText("it", { notAfterMs, named: "its new keys and replicas" })}`];
 }
 
 export function standingLines({ id, state, reason, approvals, rejections, needed, steps }: ProposalInfo): string[] {
@@ -75,7 +70,8 @@ export function standingLines({ id, state, reason, approvals, rejections, needed
   });
   return [
     `proposal ${id} is ${state}${reason === null ? "" : `: ${printableText(reason)}`}`,
-    isRecounted({ state, approvals, needed })
+    // A finished change can alter the threshold or remove an approver, which would make a count misleading.
+    !isOpen({ state })
       ? `approvals of present administrators: ${votersText(approvals)}`
       : `${approvals.length} of ${needed} approvals${approvals.length > 0 ? `: ${votersText(approvals)}` : ""}`,
     ...(rejections.length > 0 ? [`rejected by: ${votersText(rejections)}`] : []),
@@ -123,8 +119,10 @@ export function listText(invocation: Invocation, shown: readonly ProposalInfo[],
     state === "pending" && review.refusals.length > 0 ? "invalid" : state,
     review.title,
     timeText(review.notAfterMs).replace(/:\d\d\.\d+Z$/, "Z"),
-    `${isRecounted({ state, approvals, needed }) ? "" : `${approvals.length} of ${needed}: `}${votersText(approvals)}${rejections.length > 0 ? `; rejected by ${votersText(rejections)}` : ""}`,
+    `${!isOpen({ state }) ? "" : `${approvals.length} of ${needed}: `}${votersText(approvals)}${rejections.length > 0 ? `; rejected by ${votersText(rejections)}` : ""}`,
   ]);
   const table = tableText(["ID", "STATE", "CHANGE", "VALID UNTIL", "APPROVALS"], rows);
-  return `${table}to see every step: ${ownCommand(invocation, "proposal show ID")}; to approve: ${ownCommand(invocation, "proposal approve ID")}\n`;
+  const isWanted = shown.some((info) => isOpen(info) && info.approvals.length < info.needed);
+  const approving = isWanted ? `; to approve: ${ownCommand(invocation, "proposal approve ID")}` : "";
+  return `${table}to see every step: ${ownCommand(invocation, "proposal show ID")}${approving}\n`;
 }

@@ -14,7 +14,10 @@ export const APPROVE = "approve this? An approval cannot be withdrawn.";
 export async function ask(
   io: Io,
   summary: readonly string[],
-  { question = "make this change?", otherwise = "add --yes to make the change, or --dry-run to see it" } = {},
+  {
+    question = "make this change?",
+    otherwise = "add --yes to make the change, or --dry-run to see it",
+  }: Partial<Record<"question" | "otherwise", string | undefined>> = {},
 ): Promise<void> {
   if (summary.length > 0) writeReport(io, "stderr", `summary: ${summary.join("\n")}\n`);
   if (!io.stdin.isTTY) throw usageError(`cannot ask for confirmation without a terminal; ${otherwise}`);

@@ -1,21 +1,12 @@
-/**
- * What all commands for administrators share: their options, their keys, and a connection that can change clients'
- * rights and the level.
- */
+/** What all commands for administrators share: their options and their keys. */
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Administration } from "../../admin/administration.ts";
-import type { AdminSessionOptions } from "../../admin/members/admin-session.ts";
 import type { AdministratorKey } from "../../admin/signers/signer.ts";
-import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
-import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { networkOf } from "../cluster/session.ts";
-import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
-import { type Caller, withConnection } from "../signers/connecting.ts";
+import type { Caller } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 
 export const ADMIN_KEY_OPTION = [
@@ -53,27 +44,4 @@ export async function administratorsOf(
     throw new QuorateError("KEY_FILE_UNREADABLE", message, { path: beside });
   }
   return (await Promise.all(files.map((file) => readAdministratorKey(caller, file)))) as AdministratorKeys;
-}
-
-export async function sessionOptionsOf({ globals, io, cluster }: Caller): Promise<AdminSessionOptions> {
-  return {
-    cluster: cluster.file,
-    crypto: nodeCrypto,
-    transport: (await networkOf(io)).transport,
-    timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS,
-    views: viewStoreOf(cluster),
-  };
-}
-
-/** `identity` is the key that connects. */
-export async function administered<T>(
-  caller: Caller,
-  adminKey: readonly string[] | undefined,
-  use: (administration: Administration, identity: Identity) => T | Promise<T>,
-): Promise<T> {
-  const administrators = await administratorsOf(caller, adminKey);
-  const { Administration } = await import("../../admin/administration.ts");
-  const session = await sessionOptionsOf(caller);
-  const open = (identity: Identity) => Administration.open({ ...session, administrators, identity });
-  return await withConnection(caller, administrators, open, use);
 }

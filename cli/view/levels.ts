@@ -1,13 +1,13 @@
 /** The levels that members report. They suggest, but do not prove, that an upgrade can succeed. */
 
-import { askMember } from "../../admin/members/member-ports.ts";
+import { askingOver, askMember } from "../../admin/members/member-ports.ts";
 import type { Network } from "../../admin/members/network.ts";
 import { levelInForce, levelsIn } from "../../admin/members/replica-status.ts";
+import type { FinishParts } from "../../admin/route/finish.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
-import { usageError } from "../terminal/exit.ts";
+import { recoveryText } from "../cluster/status-text.ts";
 
 const REQUEST_MS_MAX = 2_000;
 const STATUS_BYTES_MAX = 1024 * 1024;
@@ -51,41 +51,14 @@ export async function askStatus(
   return status?.replica === member.id ? status : null;
 }
 
-/** @throws QuorateError LEVEL_UNKNOWN if the joiner's release could not execute batches at the level in force */
-export async function requireLevel(network: Network, view: View, joiner: Member): Promise<void> {
-  const [levels, status] = await Promise.all([levelsOf(network, view), askStatus(network, joiner)]);
-  const own = status && levelsIn(status);
-  if (!own || levels.inForce === null || own.newest >= levels.inForce) return;
-  const knows = `replica ${joiner.id} runs a release that supports levels up to ${own.newest}`;
-  const message = `${knows}, and this cluster is at level ${levels.inForce}; install the release of the other replicas there`;
-  throw new QuorateError("LEVEL_UNKNOWN", message, { level: levels.inForce, newest: own.newest });
-}
-
-/** @throws CommandExit (usage); QuorateError LEVEL_UNKNOWN, or QUORUM_UNAVAILABLE if a member does not answer */
-export function requireEverybody(
-  view: View,
-  { newest }: Levels,
-  wanted: { readonly level: number; readonly without: readonly ReplicaId[] },
-): void {
-  const { level, without } = wanted;
-  const stranger = without.find((id) => !memberOf(view, id));
-  if (stranger !== undefined) throw usageError(`--without ${stranger}: this replica is not a member`);
-  if (new Set(without).size > view.f) {
-    throw usageError(`--without names ${without.length} replicas, but at most ${view.f} may be missing (f)`);
-  }
-  const asked = view.members.map(({ id }) => id).filter((id) => !without.includes(id));
-  const old = asked.filter((id) => (newest.get(id) ?? level) < level);
-  if (old.length > 0) {
-    const message = `${named(old)} a release that does not support level ${level}; install the new one there first`;
-    throw new QuorateError("LEVEL_UNKNOWN", message, { level, replicas: old });
-  }
-  const silent = asked.filter((id) => !newest.has(id));
-  if (silent.length === 0) return;
-  const todo = "start it, or use --without if it will be restarted with the new release";
-  const message = `replica ${silent.join(", ")} is not responding on its client port or admin port (kv status shows why), so it is not known which level it supports; ${todo}`;
-  throw new QuorateError("QUORUM_UNAVAILABLE", message, { replicas: silent });
-}
-
-function named(ids: readonly ReplicaId[]): string {
-  return ids.length === 1 ? `replica ${ids[0]} runs` : `replicas ${ids.join(", ")} run`;
+/** Lets the route reach a replica at its admin port too. */
+export function anyPortOf(network: Network): FinishParts["anyPort"] {
+  return {
+    status: (member, timeoutMs) => askStatus(network, member, timeoutMs),
+    ask: askingOver(network),
+    async progress(member) {
+      const recovery = (await askStatus(network, member))?.recovery;
+      return recovery ? recoveryText(recovery) : null;
+    },
+  };
 }

@@ -1,6 +1,6 @@
 /**
- * The public file with a statement or a list of addresses that administrators sign one after the other, each on their
- * own machine (`--sign-only`, `kv sign`).
+ * The public file with the steps of a change or a list of addresses that administrators sign one after the other, each
+ * on their own machine (`--sign-only`, `kv sign`).
  */
 
 import { z } from "zod";
@@ -23,7 +23,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import type { Globals } from "../input/globals.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { outputName, writeOutput } from "../input/piped-files.ts";
-import { type Io, writeVerbatim } from "../terminal/io.ts";
+import type { Io } from "../terminal/io.ts";
 
 /** Default validity of a `--sign-only` statement: long enough to circulate the file. */
 export const SIGN_ONLY_VALID_MS = 24 * 60 * 60_000;
@@ -32,23 +32,28 @@ export const SIGN_ONLY_VALID_MS = 24 * 60 * 60_000;
 const FILE_BYTES_MAX = 2 * 1024 * 1024;
 
 export type Order =
-  | { readonly type: "statement"; readonly signed: SignedStatement }
+  | { readonly type: "statement"; readonly signed: readonly SignedStatement[] }
   | { readonly type: "addresses"; readonly list: SignedAddressList };
 
+const digits = z
+  .string()
+  .regex(/^[0-9a-f]+$/)
+  .refine(({ length }) => length % 2 === 0);
 const schema = z.strictObject({
   format: z.literal(1),
   clusterId: keySchema,
   type: z.enum(["statement", "addresses"]),
-  signed: z
-    .string()
-    .regex(/^[0-9a-f]+$/)
-    .refine((digits) => digits.length % 2 === 0),
+  signed: digits,
+  /** The steps after the first. */
+  later: z.array(digits).optional(),
 });
 
 /** @throws CommandExit (usage) */
 export function writeOrderFile(io: Io, path: string, cluster: Digest, order: Order): void {
-  const signed = order.type === "statement" ? encodeSignedStatement(order.signed) : encodeAddressList(order.list);
-  const file = { format: 1, clusterId: hex(cluster), type: order.type, signed: hex(signed) };
+  const [signed, ...later] = (
+    order.type === "statement" ? order.signed.map(encodeSignedStatement) : [encodeAddressList(order.list)]
+  ).map((bytes) => hex(bytes));
+  const file = { format: 1, clusterId: hex(cluster), type: order.type, signed, ...(later.length > 0 && { later }) };
   writeOutput(io, path, `${JSON.stringify(file, null, 2)}\n`);
 }
 
@@ -77,7 +82,11 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
   }
   const signed = fromHex(file.signed);
   const order = decoded((): Order => {
-    if (file.type === "statement") return { type: "statement", signed: decodeSignedStatement(signed) };
+    if (file.type === "statement")
+      return {
+        type: "statement",
+        signed: [signed, ...(file.later ?? []).map(fromHex)].map((bytes) => decodeSignedStatement(bytes)),
+      };
     const list = decodeAddressList(signed);
     if (isRejection(list)) throw invalid;
     return { type: "addresses", list };
@@ -89,10 +98,9 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
 export function signatureProgressText(
   file: string,
   { administratorThreshold: needed }: View,
-  options: { readonly signatures: readonly unknown[]; readonly io: Io; readonly globals: Globals },
+  options: { readonly have: number; readonly io: Io; readonly globals: Globals },
 ): string {
-  const { signatures, io, globals } = options;
-  const have = signatures.length;
+  const { have, io, globals } = options;
   if (globals.output === "json") return `${JSON.stringify({ file, signatures: have, needed })}\n`;
   const sign = `${programWord("kv", io)} sign ${shellPath(outputName(file))}`;
   const todo =
@@ -100,14 +108,4 @@ export function signatureProgressText(
       ? `give it to another administrator, who runs: ${sign}`
       : `no more are needed; to apply the change, run: ${sign}${sameCluster(globals)}`;
   return `${outputName(file)} has ${have} of the ${needed} signatures that it needs; ${todo}\n`;
-}
-
-export function writeStatementFile(
-  { io, globals }: { readonly io: Io; readonly globals: Globals },
-  path: string,
-  view: View,
-  signed: SignedStatement,
-): Promise<void> {
-  writeOrderFile(io, path, view.cluster, { type: "statement", signed });
-  return writeVerbatim(io, signatureProgressText(path, view, { ...signed, io, globals }));
 }

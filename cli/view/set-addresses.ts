@@ -95,7 +95,7 @@ export function setAddressesCommand(io: Io): Command {
       await writeVerbatim(
         io,
         partial
-          ? signatureProgressText(file, known.chain.newest, { ...list, io, globals })
+          ? signatureProgressText(file, known.chain.newest, { have: list.signatures.length, io, globals })
           : stepsText(file, { chain: known.chain, list }, { io, globals }),
       );
     });

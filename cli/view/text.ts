@@ -1,9 +1,12 @@
 /** Formats a view, and the plan of a change, for `kv view`. */
 
-import type { Plan, Sizes } from "../../admin/review/plan.ts";
+import { planOf, reconfigurationsIn, type Sizes } from "../../admin/review/plan.ts";
+import type { Draft } from "../../admin/route/draft.ts";
 import type { ReplicaState } from "../../client/connections/replicas.ts";
 import { hex } from "../../protocol/base/bytes.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { shownName } from "../../protocol/governance/names.ts";
+import type { Reconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { tableText } from "../terminal/text.ts";
 import type { Levels } from "./levels.ts";
@@ -57,13 +60,19 @@ export function viewJson(view: View, { states, levels, names }: Observed): strin
   return `${JSON.stringify({ ...shown, administrators: named, members })}\n`;
 }
 
-export function planText(plan: Plan): string {
-  const { before, after } = plan;
+/** The sizes before and after a change of the view. */
+export function planOutcome({ view, proposal, review }: Draft, applied: boolean): { text: string; json: object } {
+  const [{ change }] = reconfigurationsIn(proposal.steps) as [Reconfiguration];
+  const { text, before, after } = planOf(nodeCrypto, view, change);
   const row = (what: string, field: keyof Sizes): string[] => [what, `${before[field]}`, `${after[field]}`];
   const table = tableText(
     ["", "now", "then"],
     [row("replicas (n)", "n"), row("faulty (f)", "f"), row("quorum", "quorum"), row("may be stopped", "mayStop")],
   );
-  const notes = plan.notes.map((note) => `note: ${note}\n`).join("");
-  return `${plan.text}: view ${plan.view} -> ${plan.view + 1}\n${table}${notes}`;
+  const sizes = { before: { view: view.id, ...before }, after: { view: view.id + 1, ...after } };
+  const warnings = [...review.risks, ...review.warnings];
+  return {
+    text: `${text}: view ${view.id} -> ${view.id + 1}\n${table}`,
+    json: { change: text, applied, ...sizes, ...(warnings.length > 0 && { warnings }) },
+  };
 }

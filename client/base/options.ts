@@ -15,7 +15,7 @@ export const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
 /** The text "false", as from a variable or a URL, would switch these on. */
 const FLAGS = new Set([
   ..."ifAbsent reverse keysOnly stamps timeLeft initial puts deletes previous progress ordered".split(" "),
-  ..."orderedReads secure signed force finish dropOldClients shared compare checkRoundTrip".split(" "),
+  ..."orderedReads secure signed force finish shared compare checkRoundTrip".split(" "),
 ]);
 
 export const USE_COMPARE = "in a transaction, pass conditions to if(), such as compare(key).missing()";

@@ -152,7 +152,7 @@ export class Commands {
   #forbiddenText(command: StoreCommand): string {
     const what = "key" in command ? `to write ${keyText(latin1(command.key))}` : "for this command";
     const client = shownName(null, this.service.clientId);
-    return `client ${client} has no right ${what}, or was revoked; kv whoami shows its rights`;
+    return `client ${client} has no right ${what}, or was revoked; kv whoami shows its rights; under a joint rule, use --propose`;
   }
 
   async read<C extends StoreCommand, R>(

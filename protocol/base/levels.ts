@@ -111,6 +111,12 @@ export const SINCE = {
   sharedRenewals: 12,
   /** No write and no rule moves a key into or out of a lock's queue. */
   lockQueues: 12,
+  /** No batch may hold a RECONFIGURE whose READY is older than a few minutes. */
+  freshReady: 12,
+  /** A removed party keeps and gains no client through statements that were made before it left. */
+  departures: 12,
+  /** A write under a `joint` rule is refused for that rule, also if the client has no right to the key. */
+  jointRefusals: 12,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

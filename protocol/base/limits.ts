@@ -427,6 +427,12 @@ export const HOST_BYTES_MAX = 255;
  * period.
  */
 export const READY_AGE_INSTANCES_MAX = 120_000;
+/** Maximum age of a READY, by the timestamp of its batch. */
+export const READY_AGE_MS_MAX = 5 * 60_000;
+/** A batch with a statement gets no vote once its timestamp is this old. */
+export const STATEMENT_BATCH_AGE_MS_MAX = 2 * 60_000;
+/** How long a replica must be kept after it has last signed a READY. It includes the delay of a leader change. */
+export const READY_OUTLIVES_MS = 10 * 60_000;
 /** A RECONFIGURE in a larger batch is refused, so that view links stay small. */
 export const LINK_BATCH_BYTES_MAX = 8 * KIB;
 export const LINK_BYTES_MAX = 16 * KIB;

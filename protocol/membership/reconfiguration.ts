@@ -19,6 +19,7 @@ export type Address = Pick<Member, "host" | "clientPort" | "peerPort" | "adminPo
 /** A replica's proof that it is running, and that its state had this root after this instance. */
 export interface Ready {
   readonly instance: number;
+  /** Includes the time of signing (ready-age.ts). */
   readonly root: Digest;
   /** A signature over `readyStatement` with the replica's new signing key. */
   readonly signature: Uint8Array;

@@ -7,6 +7,7 @@ import { readyText } from "../../protocol/config/member-file.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
+import { datedRoot } from "../../protocol/membership/ready-age.ts";
 import { readyStatement } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import {
@@ -111,9 +112,10 @@ export class Health implements AdminRoutes {
     if (!proven || !identity || !replica?.core.current || this.#lag > READY_LAG_MAX) return null;
     const { signKey, boxKey } = identity;
     const member = { ...(present ?? config.member), signKey, boxKey };
-    const statement = readyStatement(config.cluster.id, { view: newest.digest, member, ...proven });
+    const dated = { instance: proven.instance, root: datedRoot(proven.root, replica.core.time.nowMs) };
+    const statement = readyStatement(config.cluster.id, { view: newest.digest, member, ...dated });
     const signature = nodeCrypto.signer(identity.signSeed)(statement);
-    return readyText({ view: newest.digest, replica: config.replica, ready: { ...proven, signature } });
+    return readyText({ view: newest.digest, replica: config.replica, ready: { ...dated, signature } });
   }
 
   /**

@@ -127,7 +127,7 @@ export class Executor {
    * @throws QuorateError LEVEL_UNKNOWN, before anything is executed, if the batch raises the level to an unknown one
    */
   execute(batch: Batch, digest: Digest): BatchOutcome {
-    const { charges, clients, commands, level, membership, space } = this.#parts;
+    const { charges, clients, commands, level, space } = this.#parts;
     const { instance, timestampMs, requests, upgrade } = batch;
     if (upgrade !== undefined) level.requireKnown(upgrade);
     assert(instance === this.#applied.instance + 1, "batches are executed in order, each once");
@@ -154,7 +154,8 @@ export class Executor {
     commands.beginBatch();
     for (const request of requests) {
       if (reconfigures(request)) {
-        replies.push({ request, ...clients.answerOf(membership.execute(batch, request), instance) });
+        replies.push({ request, ...clients.answerOf(this.#parts.reconfigure(batch, request), instance) });
+        if (this.#unreleased.length > 0) this.#release(revoked, place);
         place.index += 1;
         continue;
       }
@@ -168,9 +169,7 @@ export class Executor {
         continue;
       }
       const { status, instance: at, resultDigest, result } = this.#answer(request, place, context, room);
-      if (this.#unreleased.length > 0) {
-        for (const client of this.#release(this.#unreleased.splice(0), place)) revoked.push(client);
-      }
+      if (this.#unreleased.length > 0) this.#release(revoked, place);
       if (result) room.add(result.length);
       const reply = { request, status, instance: at, resultDigest, result };
       if (account !== null) batchWork.count(reply, account, commands.takeWork());
@@ -302,15 +301,16 @@ export class Executor {
 
   /**
    * Cleans up after revoked clients. Runs after the request, because a client may revoke itself. Clients that they
-   * added keep their sessions, since they may be added again. Returns the clients whose leases end.
+   * added keep their sessions, since they may be added again. `revoked` gets the clients whose leases end.
    */
-  #release(clients: readonly Digest[], place: BatchPlace): Iterable<Digest> {
+  #release(revoked: Digest[], place: BatchPlace): void {
+    const clients = this.#unreleased.splice(0);
     for (const client of clients) this.#parts.clients.forget(client, place);
     // Earlier levels must keep their behaviour, or replicas on different releases would compute different states.
-    if (this.level < SINCE.revocationEndsLeases) return [];
+    if (this.level < SINCE.revocationEndsLeases) return;
     const ended = new Set([...clients, ...clients.flatMap((client) => this.#parts.parties.childrenOf(client))]);
     this.#parts.service.onClientsRevoked?.(ended);
-    return ended;
+    for (const client of ended) revoked.push(client);
   }
 
   /**

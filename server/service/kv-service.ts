@@ -9,7 +9,13 @@ import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
 import { isOneKey, type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
-import { CLIENT_LIST_ADVICE, missingRightText } from "../../protocol/store/refusal-messages.ts";
+import {
+  CLIENT_LIST_ADVICE,
+  changeText,
+  forbiddenText,
+  missingRightText,
+  OBJECTIONS,
+} from "../../protocol/store/refusal-messages.ts";
 import { STORE_WRITER } from "../../protocol/store/stamp.ts";
 import {
   decodeStoreCommand,
@@ -186,7 +192,14 @@ export class KvService implements Service {
     explain: (client, missing) => {
       if (this.#level() < SINCE.namedRefusals) return NOT_PERMITTED;
       const shown = shownName(this.#guard.directory.nameOf(client), bytesOf(client));
-      return encodeStoreResult(refused("NOT_PERMITTED", missingRightText(shown, missing)));
+      // No grant would help there.
+      const isJudged = missing.right === "write" && this.#level() >= SINCE.jointRefusals;
+      const rule = isJudged ? this.#guard.policy.finder.of(missing.from) : null;
+      const text =
+        rule?.kind === "joint"
+          ? forbiddenText(shown, `${changeText("write", missing.from, rule)}: ${OBJECTIONS.joint}`)
+          : missingRightText(shown, missing);
+      return encodeStoreResult(refused("NOT_PERMITTED", text));
     },
   };
 

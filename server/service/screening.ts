@@ -86,7 +86,9 @@ export class Screening {
     if (request.kind === "resolve") return clients.lookupResolution(request, instance);
     const result = reconfigures(request)
       ? (membership.lookup(request) ??
-        (level.inForce >= SINCE.replayLookups ? membership.obsolete(request, timestampMs) : null))
+        (level.inForce >= SINCE.replayLookups
+          ? membership.obsolete(request, { level: level.inForce, timestampMs })
+          : null))
       : administration.lookup(request, timestampMs);
     return result && clients.answerOf(result, instance);
   }

@@ -1,11 +1,14 @@
 /** Assembles the parts of the replicated state. Only executor.ts and state-loader.ts change them. */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { RECORD_LIMITS } from "../../protocol/governance/record.ts";
 import { administratorsOf } from "../../protocol/ordering/administration.ts";
+import type { Batch } from "../../protocol/ordering/batch.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
 import { DEFAULT_RETENTION } from "../../protocol/ordering/settings.ts";
-import { ADMINISTRATION_KEY, Administration } from "./administration/administration.ts";
+import { ADMINISTRATION_KEY, Administration, statementOf } from "./administration/administration.ts";
 import { executeJointWrite, NO_JOINT_WRITES } from "./administration/joint-writes.ts";
 import { Level } from "./administration/level.ts";
 import { Membership, VIEW_KEY } from "./administration/membership.ts";
@@ -17,6 +20,8 @@ import { CLIENT_TABLE_LIMITS, ClientTable } from "./clients/client-table.ts";
 import { CommandRunner } from "./command-runner.ts";
 import type { Service } from "./contract.ts";
 import type { ExecutorOptions } from "./executor-options.ts";
+import { revokeParty } from "./rights/client-access.ts";
+import { DEPARTURE_KEY, Departures } from "./rights/departures.ts";
 import { Grants } from "./rights/grants.ts";
 import { Names } from "./rights/names.ts";
 import { Parties } from "./rights/parties.ts";
@@ -51,6 +56,7 @@ export class StateParts {
   readonly charges = new Charges();
   readonly settings: Administered["settings"];
   readonly singles: ReadonlyMap<string, Single>;
+  readonly #administered: Administered;
 
   /** @throws QuorateError LEVEL_UNKNOWN if the state has a level of a later release */
   constructor(options: ExecutorOptions, { revoked, moveLeader }: Pick<Administered, "revoked" | "moveLeader">) {
@@ -75,7 +81,7 @@ export class StateParts {
       crypto,
       cluster,
       administrators: () => administratorsOf(this.membership.view),
-      carryOut: (statement, place) => carryOut(administered, statement, place),
+      carryOut: (statement, place) => carryOut(this.#administered, statement, place),
       level,
       record: this.record,
     });
@@ -103,7 +109,9 @@ export class StateParts {
       grants: this.grants,
     });
     this.space = new SpaceReports({ crypto, level, view: () => this.membership.view });
-    const administered: Administered = {
+    const departures = new Departures({ names: this.names, record: this.record, view: () => this.membership.view });
+    this.#administered = {
+      departures,
       administration: this.administration,
       record: this.record,
       grants: this.grants,
@@ -123,8 +131,20 @@ export class StateParts {
         (part) => [part.definition.entry, { level: part.definition.level, part }] as const,
       ),
       [VIEW_KEY, { level: FOUNDING_LEVEL, part: this.membership }],
+      [DEPARTURE_KEY, { level: SINCE.departures, part: departures }],
       [SPACE_KEY, { level: SINCE.spaceReports, part: this.space }],
       [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.level }],
     ]);
+  }
+
+  /** Executes a RECONFIGURE, and returns its result. */
+  reconfigure(batch: Batch, request: Request): Uint8Array {
+    const before = this.membership.view;
+    const result = this.membership.execute(batch, request);
+    const statement = this.membership.view !== before && this.level.inForce >= SINCE.departures && statementOf(request);
+    if (!statement) return result;
+    const change = { number: statement.number, timestampMs: batch.timestampMs };
+    for (const party of this.#administered.departures.after(before, change)) revokeParty(this.#administered, party);
+    return result;
   }
 }

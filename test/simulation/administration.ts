@@ -6,6 +6,7 @@ import { type Digest, EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
 import { changedView } from "../../protocol/membership/next-view.ts";
+import { datedRoot } from "../../protocol/membership/ready-age.ts";
 import {
   type Address,
   type Change,
@@ -159,7 +160,7 @@ export class Administrator {
   #ready(member: Member) {
     const { crypto, cluster, decided } = this.#world;
     const instance = Math.max(0, decided - 1);
-    const root = crypto.sha256(EMPTY);
+    const root = datedRoot(crypto.sha256(EMPTY), this.#wallMs);
     const statement = readyStatement(cluster.id, { view: this.view.digest, member, instance, root });
     return { instance, root, signature: crypto.signer(identityOfMember(member).signSeed)(statement) };
   }

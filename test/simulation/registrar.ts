@@ -68,7 +68,7 @@ export function administrationIn(world: World, endpoint: number): Promise<Admini
   const { clock, file, crypto } = world;
   return Administration.open({
     cluster: file,
-    administrators: [identityOf("administrator")],
+    identity: identityOf("administrator"),
     crypto,
     transport: world.transport(endpoint),
     clock,

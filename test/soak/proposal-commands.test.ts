@@ -121,14 +121,12 @@ test("two of three administrators use kv proposals to upgrade the cluster, name 
   expect((await json("bob", "proposal", "reject", id)).approvals).toHaveLength(1);
   expect((await good(atTerminal(id, "y\n"))).out).toContain("is done");
 
-  // A party joins by proposal only with --drop-old-clients; with two keys at hand, released clients can follow.
   const init = ["--host", "127.0.0.1", "--base-port", `${await freeBasePort(1)}`, "--dir", at("erin"), "--join"];
   await good(kv("party", "init", "erin", ...init));
   cluster.launch(5, { home: at("erin") });
   const replace = ["party", "replace", "dave", at("erin/erin.party.json")];
-  await refused(as("alice", ...replace, "--propose"), "--drop-old-clients");
   await refused(as("alice", ...replace), "add --propose");
-  const waiting = await json("alice", ...replace, "--propose", "--drop-old-clients");
+  const waiting = await json("alice", ...replace, "--propose");
   const made = await good(as("alice+bob", ...replace, "--yes"));
   expect(made.err).toContain(`voids the pending proposal ${waiting.id.slice(0, 12)}`);
   expect(made.err).toContain(`revoke any that belong to the departing party:\n  ${cluster.file.clients[0]}`);

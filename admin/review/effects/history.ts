@@ -29,5 +29,5 @@ export function retentionWarnings({ body }: Step, { most }: PresentHistory): Fin
     );
     return limits[name] < most[name] ? [`the history beyond ${will} (before: ${was})`] : [];
   });
-  return lowered.length > 0 ? [{ code: "HISTORY_SHORTENED", text: `every party loses: ${lowered.join("; ")}` }] : [];
+  return lowered.length > 0 ? [{ code: "RETENTION_LOWERED", text: `every party loses: ${lowered.join("; ")}` }] : [];
 }

@@ -37,8 +37,8 @@ export interface Contents {
 export function ownersIn(state: AccessState, prefix: string): (writer: string) => Owner {
   const succession = successionOf(state);
   const isOwned = new RuleFinder(state.rules).of(prefix)?.kind === "owned";
-  const nameless = state.level >= SINCE.namelessJointWriter ? JOINT_WRITER_ID : null;
-  return (id) => (isOwned ? ownerNamed(succession, id === nameless ? null : (state.names.get(id) ?? null)) : undefined);
+  return (id) =>
+    isOwned ? ownerNamed(succession, id === JOINT_WRITER_ID ? null : (state.names.get(id) ?? null)) : undefined;
 }
 
 export function ownedPrefixes(...states: AccessState[]): string[] {
@@ -171,7 +171,7 @@ export function movedUsage(
     if (parties.includes(party)) return `${party}, and to its quota`;
     const until = `${party}, and until that is a party, to`;
     if (!known || owner === null) return `${until} ${known ? "" : "its successor or "}no party, outside every quota`;
-    return `${until} its successor ${owner}, and to ${known.after.level < SINCE.freeInheritance ? "its" : "no party's"} quota`;
+    return `${until} its successor ${owner}, and to no party's quota`;
   };
   return [...keysByParty].map(([party, keys]) => {
     const now = keys.reduce((sum, key) => sum + (known?.contents.keysOf(key) ?? 0), 0);

@@ -143,7 +143,7 @@ export function unrevokedWarnings({ after }: Transition, shape: Shape): Finding[
   const own = [...after.clients.keys()].filter((id) => partyOfKey(after.names, id) === shape.leaves);
   const { length } = own.filter((id) => id !== joining && has(id).rights);
   const text = `${counted(length, "client")} of ${shape.leaves} will keep rights; check kv client list`;
-  return length > 0 ? [{ code: "PARTY_ACCESS", text }] : [];
+  return length > 0 ? [{ code: "KEEPS_ACCESS", text }] : [];
 }
 
 /** A NAME can run without the GRANT that narrows its client's rights, which then reach the keys of another party. */

@@ -101,5 +101,6 @@ export function soleControl(before: NamedView, after: NamedView): Finding[] {
     after.view.administratorThreshold === 1
       ? "AFTERWARDS ONE APPROVAL IS ENOUGH: any administrator can change everything alone"
       : `AFTERWARDS ONE PARTY CAN CHANGE EVERYTHING ALONE: ${gaining.join(", ")} can have all the approvals needed`;
-  return [{ code: SOLE_CONTROL, text }];
+  // With a threshold of 1, whoever proposes this has sole control already.
+  return [{ code: before.view.administratorThreshold > 1 ? SOLE_CONTROL : "ONE_APPROVAL", text }];
 }

@@ -3,7 +3,7 @@
 import { formatBytes } from "../../../client/base/text.ts";
 import { hex, latin1, prefixEnd } from "../../../protocol/base/bytes.ts";
 import type { JointOperation } from "../../../protocol/governance/joint-write.ts";
-import { isPartyName, JOINT_WRITER_ID } from "../../../protocol/governance/names.ts";
+import { isPartyName } from "../../../protocol/governance/names.ts";
 import {
   EVERY_PARTY,
   OFFER_PREFIX,
@@ -41,7 +41,7 @@ export function writeEffects(operations: readonly JointOperation[], known: Known
   return [
     ...effects,
     ...(mayEndPolicy(operations, known) ? [POLICY_ENDS] : []),
-    ...(known ? [...disowned(operations, known), ...freed(operations, known), ...captured(operations, known)] : []),
+    ...(known ? [...disowned(operations, known), ...freed(operations, known)] : []),
     ...(isReserved ? [RESERVED_KEY] : []),
     ...[...keysByVerb].map(([verb, ranges]) => ({
       code: "DATA",
@@ -168,15 +168,4 @@ function freed(operations: readonly JointOperation[], { before: { rules } }: Kno
           ...factsOf("any party may create", ranges),
         },
       ];
-}
-
-/** Below level 10, the joint writer can have a party's name. */
-function captured(operations: readonly JointOperation[], { before }: Known): Finding[] {
-  if (!before.names.has(JOINT_WRITER_ID)) return [];
-  return operations.flatMap((operation) => {
-    const { from: key } = rangeOf(operation);
-    const owner = operation.type === "put" && ownersIn(before, key)(JOINT_WRITER_ID);
-    const text = `party ${owner} gains: ${quotedKey(key)}, because the joint writer has its name`;
-    return owner ? [{ code: "OWNER", text }] : [];
-  });
 }

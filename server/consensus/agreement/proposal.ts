@@ -9,6 +9,7 @@ import { SINCE } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { nextView } from "../../../protocol/membership/next-view.ts";
+import { hasStaleReady } from "../../../protocol/membership/ready-age.ts";
 import {
   administratorsOf,
   attachesReady,
@@ -113,6 +114,10 @@ export function proposalFault(
   const attaches =
     context.level() >= SINCE.joinByProposal && batch.requests.length === 1 && batch.requests.some(attachesReady);
   if ((batch.attaches ?? false) !== attaches) return reject("ignore", "PROPOSE_LEVEL");
+  // Once decided, the change could not be refused: clients compute the next view without knowing the level.
+  const [first] = batch.requests;
+  if (first && hasStaleReady(first, { level: context.level(), timestampMs: batch.timestampMs }))
+    return reject("ignore", "PROPOSE_READY");
   return null;
 }
 

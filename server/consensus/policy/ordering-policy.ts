@@ -2,8 +2,11 @@
  * Answers the questions of agreement (agreement/policy.ts) from the queue, batching, the clocks and the timeouts, and
  * keeps those up to date.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
+import { STATEMENT_BATCH_AGE_MS_MAX } from "../../../protocol/base/limits.ts";
+import { hasStaleReady } from "../../../protocol/membership/ready-age.ts";
 import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -72,6 +75,9 @@ export class OrderingPolicy implements Policy, Listener {
 
   isTimely(batch: Batch, leader: ReplicaId): boolean {
     if (!this.elapsedTime.allows(batch, this.#lastMs)) return false;
+    // In a quiet cluster, a leader could otherwise date a batch back to before a statement or its READY expired.
+    const isOld = batch.timestampMs < this.#context.wallMs - STATEMENT_BATCH_AGE_MS_MAX;
+    if (isOld && batch.requests.some(({ kind }) => kind === "administer")) return false;
     return this.agreedTime.allows(batch.timestampMs, { sinceWallMs: this.#sinceWallMs, leader });
   }
 
@@ -107,6 +113,12 @@ export class OrderingPolicy implements Policy, Listener {
     const timestampMs = Math.max(undecided?.timestampMs ?? 0, this.agreedTime.next());
     const elapsedMs = this.elapsedTime.next(undecided ? elapsedMsOf(undecided, this.#lastMs) : 0);
     const taken = undecided ? this.batching.takeEarly(timestampMs, nowUs) : this.batching.take(timestampMs, nowUs);
+    const [first] = taken;
+    if (first && hasStaleReady(first.request, { level: this.#context.level(), timestampMs })) {
+      // It was alone in its batch. The timestamp of the empty one lets every replica refuse it without ordering.
+      this.#queue.withdraw(first);
+      return { timestampMs, elapsedMs, digests: [] };
+    }
     return { timestampMs, elapsedMs, digests: taken.map(({ request }) => request.digest) };
   }
 

@@ -355,6 +355,11 @@ export class RequestQueue {
     return this.take(limits);
   }
 
+  /** Drops a request that was taken, but must not be proposed. */
+  withdraw(entry: PendingRequest): void {
+    this.#drop(entry);
+  }
+
   decided(requests: readonly Request[], nowUs: number): void {
     const clients = this.#states.clients;
     const total = this.pendingCost;

@@ -12,6 +12,7 @@ import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { STATEMENT_BODY_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { nextView, reconfigurationResult } from "../../../protocol/membership/next-view.ts";
+import { hasStaleReady } from "../../../protocol/membership/ready-age.ts";
 import { completeReconfiguration } from "../../../protocol/membership/reconfiguration.ts";
 import {
   type AdministrationResult,
@@ -70,14 +71,15 @@ export class Membership {
     return this.#made && this.#digestOf(request) === this.#made.statement ? this.#made.result : null;
   }
 
-  /** The refusal of a RECONFIGURE that was made for another view or has expired; otherwise null. */
-  obsolete(request: Request, nowMs: number): Uint8Array | null {
+  /** The refusal of a RECONFIGURE that was made for another view, has expired or has a stale READY; otherwise null. */
+  obsolete(request: Request, at: { readonly level: number; readonly timestampMs: number }): Uint8Array | null {
     const signed = statementOf(request);
     if (signed?.type !== "reconfigure") return null;
     const body = decoded(() => completeReconfiguration(signed));
     if (isRejection(body)) return null;
     if (body.expected !== this.#view.digest) return answer(reconfigurationResult({ refused: "OTHER_VIEW" }));
-    return nowMs > signed.notAfterMs ? answer(reconfigurationResult({ refused: "EXPIRED" })) : null;
+    if (at.timestampMs > signed.notAfterMs) return answer(reconfigurationResult({ refused: "EXPIRED" }));
+    return hasStaleReady(request, at) ? answer(reconfigurationResult({ refused: "READY_AGE" })) : null;
   }
 
   writeChanges(state: ReplicatedState): void {

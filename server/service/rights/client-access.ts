@@ -6,6 +6,7 @@
  * 2. Statements signed before that REVOKE was executed cannot undo this, in any delivery order.
  * 3. A GRANT with a name gives the rights and the name, or neither. Below level 10, a later NAME takes precedence.
  */
+
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -21,6 +22,7 @@ import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import type { Level } from "../administration/level.ts";
 import type { StatementRecord } from "../administration/record.ts";
 import type { BatchPlace } from "../clients/client-records.ts";
+import type { Departures } from "./departures.ts";
 import { type Grants, OPEN_CLUSTER } from "./grants.ts";
 import { NAMES_FULL, type Names } from "./names.ts";
 
@@ -28,6 +30,7 @@ export interface AccessParts {
   readonly record: StatementRecord;
   readonly grants: Grants;
   readonly names: Names;
+  readonly departures: Departures;
   readonly level: Level;
   /** Called for each revoked client, to release its resources. */
   revoked(client: Digest): void;
@@ -55,10 +58,13 @@ export function executeRevoke(parts: AccessParts, statement: Statement): Adminis
   const revocation = parts.level.inForce >= SINCE.partyAccess ? partyRevocationIn(statement) : null;
   if (revocation === null) return revokeClient(parts, statement.body);
   if (parts.grants.isOpen) return administrationRefused("INVALID_ARGUMENT", OPEN_CLUSTER);
-  for (const key of parts.names.keysOf(revocation.party)) {
-    if (key !== revocation.except) revokeClient(parts, bytesOf(key));
-  }
+  const { party, except } = revocation;
+  revokeParty(parts, party, parts.departures.mayHaveLeft(party, statement.number) ? null : except);
   return { type: "executed" };
+}
+
+export function revokeParty(parts: AccessParts, party: string, except: Digest | null = null): void {
+  for (const key of parts.names.keysOf(party)) if (key !== except) revokeClient(parts, bytesOf(key));
 }
 
 /** A NAME that arrives after its party's removal has the same effect as if it had arrived before. */
@@ -86,8 +92,9 @@ function revokeClient(parts: AccessParts, id: Uint8Array): AdministrationResult 
 
 /** Whether the party of `name` was removed after the statement with this number was made. */
 function isBarred(
-  { record }: AccessParts,
+  { record, departures }: AccessParts,
   { client, name, number }: { client: Digest; name: string | null; number: number },
 ): boolean {
-  return name !== null && bars(record.removalOf(partyOf(name)), client, number);
+  const removal = name === null ? undefined : record.removalOf(partyOf(name));
+  return removal !== undefined && (bars(removal, client, number) || departures.mayHaveLeft(removal.party, number));
 }

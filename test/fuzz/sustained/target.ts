@@ -86,7 +86,7 @@ export class Target {
     await cluster.startAll(() => ({ env: { NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB} --require "${probe}"` } }));
     if (clients === "listed") {
       const options = { cluster: cluster.file, crypto, transport: await realTransport() };
-      const administration = await Administration.open({ administrators: [this.administrator], ...options });
+      const administration = await Administration.open({ ...options, identity: this.administrator });
       const grant = { keys: publicKeysBytes(this.restricted), read: mirrored, write: mirrored };
       await administration.grant(grant).finally(() => administration.close());
     }

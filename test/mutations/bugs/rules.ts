@@ -208,9 +208,9 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "joint writes 5: a range's comparison counts its keys",
     foundBy: "test/unit/admin/effects.test.ts",
-    file: "admin/joint-steps.ts",
-    find: "level < SINCE.keyCounts ||",
-    replace: "level >= 0 ||",
+    file: "admin/route/joint-steps.ts",
+    find: "if (isOneKey(range)) return [comparison];",
+    replace: "if (level >= 0) return [comparison];",
   },
   {
     name: "leftovers-shorten-the-history",

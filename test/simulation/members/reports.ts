@@ -2,7 +2,7 @@
 import type { AbsenceSources } from "../../../admin/reads/absence.ts";
 import { STILL_COMPLETABLE } from "../../../admin/review/finding.ts";
 import { reviewOf } from "../../../admin/review/review.ts";
-import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/route/steps.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import type { Proposal } from "../../../protocol/governance/proposal.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
@@ -76,7 +76,7 @@ export function warnsOfAbandoned(world: World, changes: Record<"abandoned" | "re
   const { crypto, chain, view, level } = world;
   const known = { level, names: new Map<string, string>() };
   const proposalOf = (change: Change): Proposal => {
-    const steps = stepsOf(crypto, change as ProposedChange, { ...known, view, clients: { open: true, clients: [] } });
+    const steps = stepsOf(crypto, change as ProposedChange, { ...known, view, isOpen: true });
     return { number: 0, notAfterMs: 1, note: "", dropsOldClients: true, steps };
   };
   const pending = [{ id: "", proposal: proposalOf(changes.abandoned), approvers: [] }];
@@ -85,7 +85,6 @@ export function warnsOfAbandoned(world: World, changes: Record<"abandoned" | "re
     crypto,
     chain,
     nowMs: 0,
-    chartered: true,
     pending,
   });
   return review.warnings.some(({ code }) => code === STILL_COMPLETABLE);

@@ -7,7 +7,7 @@
 import { absenceWarnings } from "../../../admin/reads/absence.ts";
 import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../../admin/review/finding.ts";
 import { type PlannedChange, reconfigurationsIn } from "../../../admin/review/plan.ts";
-import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/route/steps.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
@@ -195,7 +195,7 @@ export class MembersRun {
       view,
       level,
       names: new Map([[hex(signKey), "leaving"]]),
-      clients: { open: true, maxClients: 1, clients: [] },
+      isOpen: true,
     };
     return reconfigurationsIn(stepsOf(crypto, this.#random.pick(changes), context));
   }

@@ -1,10 +1,8 @@
 /** Makes each kind of call (bounds.ts) as a correct program, administrator or operator would. */
-import { limitStep } from "../../../admin/administration.ts";
-import type { ViewAdministration } from "../../../admin/view-administration.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import { CLIENTS_DEFAULT } from "../../../protocol/base/limits.ts";
-import type { SignedStatement } from "../../../protocol/ordering/administration.ts";
 import type { Machine } from "../machine.ts";
 import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { CORRECT_NAME } from "./accounts.ts";
@@ -30,9 +28,7 @@ const MISSED_PUTS = [10, 80, 80];
 const ABANDON_US = 450_000;
 const POLL_US = SECOND_US / 4;
 
-function signLimit(administration: ViewAdministration): Promise<SignedStatement> {
-  return administration.sign(limitStep(CLIENTS_DEFAULT));
-}
+const LIMIT: ProposedChange = { type: "limitClients", maxClients: CLIENTS_DEFAULT };
 
 export class Calls {
   /** Abandoned puts that the SDK had sent to all, and that still wait at correct members when the fault begins. */
@@ -66,7 +62,7 @@ export class Calls {
     const lease = calls.includes("renewal") ? (await kv.lease(LEASE_S)).id : "";
     this.#prepared = { kv, ordered, side, lease };
     // The liar gets an executed statement to replay.
-    if (policy.forgeries.length > 0) await this.#administer(signLimit);
+    if (policy.forgeries.length > 0) await this.#connector.administer(LIMIT);
     if (abandoned) await this.#abandon(abandoned);
     if (!this.recovering) return;
     this.recovering.crash({ keep: "all", linger: false });
@@ -125,12 +121,9 @@ export class Calls {
       case "renewal":
         return this.#timed(kind, kv.renewLease(lease));
       case "statement":
-        return this.#timed(kind, this.#administer(signLimit));
+        return this.#timed(kind, this.#connector.administer(LIMIT));
       case "removal":
-        return this.#timed(
-          kind,
-          this.#administer((each) => each.sign(each.stepOf({ type: "remove", id: faulty[0] as number }))),
-        );
+        return this.#timed(kind, this.#connector.administer({ type: "remove", id: faulty[0] as number }));
       case "recovery":
         return this.#timed(kind, this.#recover(this.recovering as Machine));
       default:
@@ -155,12 +148,6 @@ export class Calls {
     await this.#timed("put", kv.put("watched", "2"));
     await this.#timed("watch", changes.next());
     void changes.return();
-  }
-
-  async #administer(sign: (administration: ViewAdministration) => Promise<SignedStatement>): Promise<void> {
-    const administration = await this.#connector.connectAdministrator();
-    await administration.order(await sign(administration));
-    void administration.close();
   }
 
   /** Ends when the replica votes again. */

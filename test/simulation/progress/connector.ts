@@ -1,11 +1,16 @@
 /**
  * Opens the sessions of one run. Their numbers come from the run, so that earlier runs in the process do not affect it.
  */
+
 import { Administration } from "../../../admin/administration.ts";
-import { ViewAdministration } from "../../../admin/view-administration.ts";
+import { submitStatement } from "../../../admin/members/statements.ts";
+import { proposalOf, signSteps } from "../../../admin/route/draft.ts";
+import { Route } from "../../../admin/route/route.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/route/steps.ts";
 import type { Transport } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
+import { followToNewest } from "../../../client/session/newest-view.ts";
 import { identityOf } from "../crypto.ts";
 import type { FaultFreeWorld } from "../service/fault-free-world.ts";
 
@@ -30,21 +35,22 @@ export class Connector {
     return this.#world.open({ identity: identityOf(name), ...this.#optionsAt(endpoint), ...options });
   }
 
-  connectAdministrator(): Promise<ViewAdministration> {
-    const identity = identityOf("administrator");
-    return ViewAdministration.open({
-      administrators: [identity],
-      identity,
-      validMs: TIMEOUT_MS,
-      ...this.#optionsAt(CORRECT),
-    });
+  /** The last part of the route alone: simulated gateways do not answer the reads of a review. */
+  async administer(change: ProposedChange): Promise<void> {
+    const { crypto, level } = this.#world;
+    const route = await Route.open({ identity: identityOf("administrator"), ...this.#optionsAt(CORRECT) });
+    const { view, session, voters: keys } = route;
+    const steps = stepsOf(crypto, change, { view, level, names: new Map(), isOpen: true });
+    const proposal = proposalOf(steps, { nowMs: session.clusterMs, highest: 0 }, { validMs: TIMEOUT_MS });
+    for (const signed of await signSteps(crypto, { proposal, view }, { keys }))
+      await submitStatement(session, signed, { timeoutMs: TIMEOUT_MS });
+    while (change.type === "remove" && route.view.id === view.id) await followToNewest(session, TIMEOUT_MS);
+    void route.close();
   }
 
   async grant(rights: Parameters<Administration["grant"]>[0]): Promise<void> {
-    const identity = identityOf("administrator");
     const administration = await Administration.open({
-      administrators: [identity],
-      identity,
+      identity: identityOf("administrator"),
       ...this.#optionsAt(CORRECT),
     });
     await administration.grant(rights);

@@ -1,7 +1,9 @@
 // Tier: simulation
 /** No accepted change strands the cluster (protocol section 7). The soak runs the search with fresh seeds. */
+
 import { expect, it, onTestFinished, vi } from "vitest";
 import { absenceWarnings } from "../../../admin/reads/absence.ts";
+import { READY_AGE_MS_MAX } from "../../../protocol/base/limits.ts";
 import { Views } from "../../../server/membership/views.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";
@@ -92,3 +94,25 @@ it.each([1, 4])("a joiner that follows %d members under steady writes is present
     expect(await check()).toEqual(["STOPS_CLUSTER", "STRANDS_CLUSTER"]);
   });
 });
+
+it.each(["bft", "cft"] as const)(
+  "in mode %s, a join with an old READY is dropped, and costs no leader change",
+  async (mode) => {
+    const world = new FaultFreeWorld({ mode, n: mode === "bft" ? 4 : 3, joining: 1 });
+    const { until, put } = stepsIn(world, 30);
+    const kv = await world.play(10, () => world.connect("writer", 0));
+    const administrator = new Administrator(world);
+    const { n } = world.view;
+    const send = administrator.sign(administrator.replacing(1, n));
+    await world.run({ untilUs: world.nowUs + READY_AGE_MS_MAX * 1_000 + SECOND_US });
+    send();
+    await world.run({ untilUs: world.nowUs + 120 * SECOND_US });
+    const { decided } = world;
+    await world.run({ untilUs: world.nowUs + 120 * SECOND_US });
+    expect([world.view.id, world.decided]).toEqual([0, decided]);
+    expect(world.machines.slice(0, n).map(({ replica }) => replica?.core.regency)).toEqual(Array(n).fill(0));
+    await put(kv, 10);
+    administrator.order(administrator.replacing(1, n));
+    await until(() => world.view.id === 1);
+  },
+);

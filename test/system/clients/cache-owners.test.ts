@@ -9,7 +9,7 @@ import { connectAdministration } from "../../../client/index.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
-import { id, jointWrite, keyOf, rule } from "../../unit/service/rules/fixture.ts";
+import { id, keyOf } from "../../unit/service/rules/fixture.ts";
 
 test("a cache follows owners through a transfer, a renamed client and a new rule", { timeout: 300_000 }, async () => {
   const cluster = await TestCluster.start({ ...ANY_SIZE, clients: "listed" });
@@ -33,7 +33,7 @@ test("a cache follows owners through a transfer, a renamed client and a new rule
       await administration.name(key, party);
   }
   const own = (prefix: string) =>
-    administration.order({ type: "apply", body: jointWrite(rule(prefix, "owned shared")) });
+    cluster.kv(["rule", "set", prefix, "owned", "--shared"]).then(({ code }) => expect(code).toBe(0));
   await own("app/names/");
   const connected = async (party: string) => (await cluster.connect({ identity: keyOf(party) })).namespace("app/");
   const [alice, bob] = [await connected("alice"), await connected("bob")];

@@ -79,7 +79,7 @@ if (SOAK)
     const { member } = parseJoinFile(readFileSync(join(folder, "join.json"), "utf8"), "join.json");
     const add = { type: "add", member, name: "erin" } as const;
     await expect(alice.propose(add)).rejects.toMatchObject({ detail: { reason: "OLD_CLIENTS" } });
-    const joining = await alice.propose(add, { dropOldClients: true });
+    const joining = await alice.propose(add);
     const confirm = (): never => {
       throw new Error("no");
     };

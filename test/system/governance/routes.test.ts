@@ -3,8 +3,10 @@
  * What scripts and people rely on, for each kind of administrative change on each route: the exit code, the prompt and
  * the JSON fields.
  */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { connectAdministration, connectGovernance } from "../../../client/index.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { kv as run } from "../../unit/cli/streams.ts";
@@ -23,11 +25,10 @@ function fieldsOf(out: string): string {
 }
 
 test("every route keeps its exit codes, prompts and JSON for every kind of change", { timeout: 600_000 }, async () => {
-  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 8 });
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 11 });
   const at = (name: string): string => `${cluster.directory}/${name}`;
   const kv = (line: string, io = {}) => {
-    const drops = / add .*--propose/.test(line) ? ["--drop-old-clients"] : [];
-    return run(["--cluster", cluster.clusterPath, "--timeout", "60s", ...line.split(" "), ...drops, "-o", "json"], io);
+    return run(["--cluster", cluster.clusterPath, "--timeout", "60s", ...line.split(" "), "-o", "json"], io);
   };
   const done = async (line: string) => {
     const { code, out, err } = await kv(line);
@@ -63,9 +64,9 @@ test("every route keeps its exit codes, prompts and JSON for every kind of chang
     administrators: async () => `view set-administrators ${alice} ${bob} ${await third()} --name alice bob erin`,
   };
   const onlyReviewed: typeof kinds = {
-    "a level": () => "view upgrade --to 9",
-    "a new replica": () => `view add ${at("joiner/join.json")}`,
-    "a new party": () => `party add ${at("carol/carol.party.json")}`,
+    "a level": () => "view upgrade --to 12",
+    "a new replica": () => `view add ${at("joiner/join.json")} --name alice/second --force`,
+    "a new party": () => `party add ${at("carol/carol.party.json")} --force`,
   };
 
   const both = `--admin-key ${alice} ${bob}`;
@@ -118,7 +119,7 @@ test("every route keeps its exit codes, prompts and JSON for every kind of chang
 });
 
 test("an export proves its names, and an import with other names posts nothing until it is confirmed", async () => {
-  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 8 });
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
   const [alice, bob, file] = ["admin.key", "bob.key", "p.json"].map((name) => `${cluster.directory}/${name}`) as [
     string,
     string,
@@ -136,7 +137,39 @@ test("an export proves its names, and an import with other names posts nothing u
   expect(err).toMatch(/^named on \S+: alice \(\w{8}\)\n/);
   expect(err).not.toContain("mallory");
   const refused = await kv(`proposal import ${file}`);
-  expect(refused).toMatchObject({ code: 2, err: expect.stringMatching(/other names .* bob .*at most 99 clients/s) });
+  expect(refused).toMatchObject({ code: 4, err: expect.stringMatching(/at most 99 clients.*other names .* bob /s) });
+  await using governance = await connectGovernance({ cluster: cluster.clusterPath, identity: alice });
+  await expect(governance.import(readFileSync(file))).rejects.toMatchObject({ detail: { reason: "NAMES_DIFFER" } });
+  expect(await kv(`proposal import ${file} --force`)).toMatchObject({ code: 2 });
   expect((await kv(`proposal show ${id}`)).out).toContain("1 of 2 approvals");
-  expect((await kv(`proposal import ${file} --yes`)).out).toContain("is done");
+  expect((await kv(`proposal import ${file} --yes --force`)).out).toContain("is done");
+}, 120_000);
+
+test("a risk needs force on every route, and a file does not undo a later change of the retention", async () => {
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
+  const at = (name: string): string => `${cluster.directory}/${name}`;
+  const [alice, bob, file] = [at("admin.key"), at("bob.key"), at("change.json")];
+  const kv = (line: string) => run(["--cluster", cluster.clusterPath, "--timeout", "60s", ...line.split(" ")]);
+  const { signKey } = JSON.parse((await kv(`admin-key ${bob} -o json`)).out);
+  await kv(`view set-administrators ${alice} ${bob} --threshold 2 --name alice bob --yes`);
+  const both = `--admin-key ${alice} ${bob}`;
+  const refused = { code: 4, err: expect.stringMatching(/alice would have 2 administrators' keys.*add --force/s) };
+  const theft = `view set-administrators ${alice} ${bob} --name alice alice --threshold 1 --yes`;
+  for (const route of [both, "--propose", `--sign-only ${file}`])
+    expect(await kv(`${theft} ${route}`)).toMatchObject(refused);
+  expect(await kv(`${theft} --sign-only ${file} --force`)).toMatchObject({ code: 0 });
+  expect(await kv(`sign ${file} --yes --admin-key ${bob}`)).toMatchObject(refused);
+  await using administration = await connectAdministration({
+    cluster: cluster.clusterPath,
+    administrators: [alice, bob],
+  });
+  await expect(administration.name(signKey, "alice")).rejects.toMatchObject({ code: "REFUSED" });
+
+  await kv(`retention set --seconds 7200 --sign-only ${at("retention.json")}`);
+  expect(await kv(`retention set --changes 2000000 ${both}`)).toMatchObject({ code: 0 });
+  expect(await kv(`sign ${at("retention.json")} --yes --admin-key ${bob}`)).toMatchObject({ code: 4 });
+  expect((await kv("retention show")).out).toContain("2000000 changes");
+
+  expect(await kv(`sign ${file} --yes --force --admin-key ${bob}`)).toMatchObject({ code: 0, out: "done\n" });
+  expect((await kv("view show")).out).toContain("1 of 2 administrators sign");
 }, 120_000);

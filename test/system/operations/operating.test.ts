@@ -7,7 +7,7 @@ import { pipeline } from "node:stream";
 import { createServer } from "node:tls";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { connectAdministration } from "../../../client/index.ts";
+import { connectAdministration, connectGovernance } from "../../../client/index.ts";
 import { clusterFileText } from "../../../protocol/membership/cluster.ts";
 import { madeCertificate } from "../../component/network/certificates.ts";
 import { PROXY_WORKS, TestCluster, temporaryFolder } from "../../support/cluster.ts";
@@ -59,20 +59,18 @@ test.skipIf(!PROXY_WORKS)("client and administrator commands work through TLS-on
 test("kv retention set changes only the given history limit, also during a concurrent change or without a client key", async () => {
   const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
   const kv = succeeding({}, "--cluster", cluster.clusterPath);
-  const administrators = [join(cluster.directory, "admin.key")];
-  const administration = await connectAdministration({
+  await using governance = await connectGovernance({
     cluster: cluster.clusterPath,
-    administrators,
-    timeoutMs: 20_000,
+    identity: join(cluster.directory, "admin.key"),
   });
-  onTestFinished(() => administration.close());
   const client = await cluster.connect();
   let asked = 0;
-  await administration.changeHistory(async () => {
+  const reread = async () => {
     const limits = await client.historyState();
     if (asked++ === 0) await kv("retention", "set", "--changes", "2000000");
-    return { ...limits, seconds: 7_200 };
-  });
+    return { type: "limitHistory", limits: { ...limits, seconds: 7_200 } } as const;
+  };
+  await governance.route.apply(reread, { rereads: true, timeoutMs: 20_000 });
   expect(asked).toBe(2);
   rmSync(join(cluster.directory, "client.key"));
   await kv("retention", "set", "--bytes", "2000000000");

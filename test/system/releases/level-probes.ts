@@ -9,6 +9,7 @@ import { bytesOf } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { encodeNaming } from "../../../protocol/governance/names.ts";
+import type { Step } from "../../../protocol/governance/proposal.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import {
   decodeStoreResult,
@@ -85,13 +86,15 @@ export async function sendProbes(cluster: TestCluster, release: Release, level: 
   // Level 7 changes the text of this refusal.
   await expect(app.put("forbidden", "1")).rejects.toMatchObject({ code: "NOT_PERMITTED" });
   if (level >= SINCE.rules) {
+    // An internal method of the released SDKs.
+    const order = (step: Step) => (administration as unknown as { order(step: Step): Promise<void> }).order(step);
     const mayBeRefused = (error: unknown): void => expect(error).toMatchObject({ code: "REFUSED" });
-    await administration.order({ type: "apply", body: jointWrite(rule("from-level-7/", "append")) });
+    await order({ type: "apply", body: jointWrite(rule("from-level-7/", "append")) });
     // Below level 9, the leased key vetoes this rule.
-    await administration.order({ type: "apply", body: jointWrite(rule("log/", "append")) }).catch(mayBeRefused);
+    await order({ type: "apply", body: jointWrite(rule("log/", "append")) }).catch(mayBeRefused);
     // From level 10 on, the joint writer cannot have a name.
     const naming = encodeNaming({ key: bytesOf(JOINT_WRITER), name: "joint" });
-    await administration.order({ type: "name", body: naming }).catch(mayBeRefused);
+    await order({ type: "name", body: naming }).catch(mayBeRefused);
   }
 
   const revision = written?.type === "written" ? written.modRevision : 0;

@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { reviewLines } from "../../../admin/review/review.ts";
 import { screenLines } from "../../../admin/review/screen.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { compare, op } from "../../../client/kv/operations.ts";
 import { bytesOf, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
@@ -14,7 +14,6 @@ import type { Step } from "../../../protocol/governance/proposal.ts";
 import { PRESENT_KEYS_MAX, RECORD_PAGE_MAX } from "../../../protocol/governance/reads.ts";
 import { encodeStep } from "../../../protocol/governance/statements.ts";
 import { encodeGrant } from "../../../protocol/ordering/grants.ts";
-import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { memberFrom } from "../protocol/view-fixture.ts";
 import { CLUSTER } from "../service/fixtures.ts";
 import { idOf } from "../service/record-fixture.ts";
@@ -130,14 +129,11 @@ describe("a review shows", () => {
     expect((await proposed(registry(), change)).effects).toContainEqual(effect);
   });
 
-  test.each([
-    [8, "its"],
-    [LEVEL_NEWEST, "no party's"],
-  ])("at level %i, that inherited data passes to the successor, and to %s quota", async (level, whose) => {
-    const cluster = registry(level);
+  test("that inherited data passes to the successor, and to no quota", async () => {
+    const cluster = registry();
     cluster.apply(successor("erin", "bob"));
     expect((await proposed(cluster, naming("dave/app", "erin/app"))).effects.join()).toContain(
-      `passes to erin, and until that is a party, to its successor bob, and to ${whose} quota`,
+      `passes to erin, and until that is a party, to its successor bob, and to no party's quota`,
     );
   });
 
@@ -158,21 +154,12 @@ describe("a review shows", () => {
   });
 
   test("a refusal of a compaction to a future revision, and offline that it is unchecked", async () => {
-    const cluster = registry(7);
+    const cluster = registry();
     const compact = (ahead: number) =>
       encodeStep("apply", { type: "compact", revision: Number(cluster.executor.revision) + ahead });
     expect((await proposed(cluster, compact(0))).review.refusals).toEqual([]);
     expect((await proposed(cluster, compact(1))).review.refusals[0]?.text).toContain("is in the future");
     expect(reviewed([compact(1)]).effects).toMatchObject([{ code: "HISTORY_UNKNOWN" }]);
-  });
-
-  test("who owns a joint write while the joint writer's name counts", async () => {
-    const cluster = registry(9);
-    cluster.name(JOINT_WRITER, "bob");
-    const owners = async () => (await proposed(cluster, writing({ "names/new": "" }))).effects.join();
-    expect(await owners()).toContain('party bob gains: "names/new"');
-    cluster.upgrade(10);
-    expect(await owners()).not.toContain("bob");
   });
 
   test("that a write will be refused if its key has changed", async () => {
@@ -217,9 +204,9 @@ describe("a review shows", () => {
     ]);
   });
 
-  test("a warning and an effect for a level that this release does not know", () => {
-    const { warnings, effects } = reviewed([MOTD], { level: LEVEL_NEWEST + 1 });
-    expect([warnings[0]?.code, effects?.[0]?.code]).toEqual(["UNKNOWN_STEP", "UNKNOWN_STEP"]);
+  test("a risk and an effect for a level that this release does not know", () => {
+    const { risks, effects } = reviewed([MOTD], { level: LEVEL_NEWEST + 1 });
+    expect([risks[0]?.code, effects?.[0]?.code]).toEqual(["UNKNOWN_STEP", "UNKNOWN_STEP"]);
   });
 });
 
@@ -401,7 +388,17 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
       { ...OWNED, compare: false },
       /no comparison guards the keys under "new\/".*joint first/,
     ],
-    ["the cluster is at protocol level 7", 3, 7, OWNED, /does not notice .* deleted.*joint first/],
+    [
+      "it does not compare their number",
+      3,
+      8,
+      {
+        type: "write",
+        if: [compare({ prefix: "new/" }).modRevision("<", 2n)],
+        do: [op.put(".quorate/rule/new/", "owned")],
+      },
+      /does not notice .* deleted.*joint first/,
+    ],
     [
       "its comparison is always true",
       3,
@@ -523,7 +520,7 @@ test.each<[string, Step[]]>([
   ["a successor", [writing(successor("dave", "bob"))]],
 ])("in the review of %s, unread names and proposals are unchecked, not absent", (_, signed) => {
   const review = reviewed(signed, { names: new Map(), namesUnread: true, pending: [], pendingUnread: true });
-  expect(screenLines(review).join()).toMatch(/other signed steps are unchecked.*unchecked which party holds/);
+  expect(screenLines(review).join()).toMatch(/other signed steps are unchecked/);
   expect(reviewLines(review).join()).not.toMatch(/unnamed|would have no name|there is no party/);
 });
 
@@ -535,20 +532,20 @@ test("the review of a rule says that the leases of the keys beyond its limit are
   expect(warnings).toContain("any of them may have a lease");
 });
 
-test("the review of a party's new keys warns exactly if its old clients stay", async () => {
+test("the review of a party's new keys needs --force exactly if its old clients stay", async () => {
   const cluster = registry();
   const party = { file: joiningParty("dave", 4, CLUSTER).file, clients: "none" } as const;
   const change = { type: "replaceParty", name: "dave", party } as const;
   const whole = await proposed(cluster, change);
-  const cut = await proposedAt(NOW_MS * 1_000, cluster, [change], { level: 6 });
+  const cut = await proposedAt(NOW_MS * 1_000, cluster, [change], { isOpen: true });
   expect(whole.warnings).not.toContain("will keep");
-  expect([cut.review.risks, cut.warnings]).toEqual([[], expect.stringContaining("2 clients of dave will keep")]);
+  expect(cut.review.risks).toMatchObject([{ text: expect.stringContaining("2 clients of dave will keep") }]);
 });
 
 test("a removal from an open cluster has no warning about revocations", async () => {
   const cluster = new Shared({}, { clients: "open" });
   const removal = { type: "removeParty", name: "dave", threshold: 2 } as const;
-  const { review } = await proposedAt(NOW_MS * 1_000, cluster, [removal], { clients: { open: true, clients: [] } });
+  const { review } = await proposedAt(NOW_MS * 1_000, cluster, [removal], { isOpen: true });
   expect([review.risks, review.warnings]).toEqual([[], []]);
 });
 

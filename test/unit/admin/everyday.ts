@@ -1,5 +1,5 @@
 /** A cluster of four parties, and one proposal of each everyday kind. */
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { op } from "../../../client/kv/operations.ts";
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";

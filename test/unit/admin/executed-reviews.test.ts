@@ -10,7 +10,7 @@ import { isStandard } from "../../../admin/review/finding.ts";
 import { partyOfKey, seatKeysOf } from "../../../admin/review/parties.ts";
 import type { Review } from "../../../admin/review/review.ts";
 import { screenLines } from "../../../admin/review/screen.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";

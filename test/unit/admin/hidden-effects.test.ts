@@ -11,7 +11,7 @@ import { readPresent } from "../../../admin/reads/read-present.ts";
 import { isStandard } from "../../../admin/review/finding.ts";
 import { seatsOf } from "../../../admin/review/parties.ts";
 import type { Finding } from "../../../admin/review/review.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { bytesOf, fromHex, hex, latin1, prefixEnd } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST, SINCE } from "../../../protocol/base/levels.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
@@ -168,12 +168,10 @@ const granting = (label: string, given: string, prefix: string): ProposedChange 
 });
 const renaming = (named: string | Uint8Array, given: string) => ({ key: hex(named), name: given });
 
-/** `form` is the level whose steps are written, and `level` that of the cluster. */
-const SHAPES: readonly { what: string; change: ProposedChange; form?: number; level?: number }[] = [
+const SHAPES: readonly { what: string; change: ProposedChange; level?: number }[] = [
   { what: "a new client", change: granting("spare", "bob", "x/") },
   { what: "a narrower grant with a name", change: granting(LONER, "bob/x", "x/") },
-  { what: "a grant for another party", change: granting("bob/app", "dave/x", ""), level: 9 },
-  { what: "a grant of release 0.2.0", change: granting("dave", "bob/x", ""), form: 6 },
+  { what: "a grant for another party", change: granting("bob/app", "dave/x", ""), level: 11 },
   { what: "revocations", change: { type: "revoke", id: hex(id("bob")), others: ["bob/app", LONER].map(id).map(hex) } },
   { what: "upgrades", change: { type: "upgrade", to: 10 }, level: 7 },
   {
@@ -205,7 +203,6 @@ const SHAPES: readonly { what: string; change: ProposedChange; form?: number; le
   },
   { what: "a new party", change: { type: "addParty", party: joining("erin") } },
   { what: "a removal", change: { type: "removeParty", name: "dave", successor: "carol" } },
-  { what: "a removal of release 0.2.0", change: { type: "removeParty", name: "dave" }, form: 6 },
   { what: "a replacement", change: { type: "replaceParty", name: "dave", party: joining("erin"), successor: "erin" } },
   { what: "a party's new keys", change: { type: "replaceParty", name: "dave", party: joining("dave") } },
   {
@@ -402,7 +399,7 @@ function execute({ executor, nowMs }: Shared, step: Step, at: number): string {
   return executor.execute(decodeBatch(crypto, batch), CLUSTER).replies.flatMap(resultsIn).map(outcome).join();
 }
 
-async function prepared({ change, level = LEVEL_NEWEST, form = level }: (typeof SHAPES)[number]) {
+async function prepared({ change, level = LEVEL_NEWEST }: (typeof SHAPES)[number]) {
   const cluster = populated(level);
   const [restore, before, sources] = [saved(cluster), observe(cluster), readsOf(cluster)];
   const context = { level, chain: sources.chain, names: await sources.reads.names() };
@@ -410,7 +407,7 @@ async function prepared({ change, level = LEVEL_NEWEST, form = level }: (typeof 
     restore();
     return reviewed(steps, { ...context, present: await readPresent(sources, { ...context, steps }, {}) });
   };
-  const steps = written(change, { ...context, view: GENESIS, level: form, clients: await sources.reads.clients() });
+  const steps = written(change, { ...context, view: GENESIS, level });
   return { cluster, before, context, steps, review };
 }
 
@@ -428,7 +425,8 @@ it.each(SHAPES)(
   "no subset or order of the steps for $what gives more than its review shows",
   async (shape) => {
     const { cluster, steps, review } = await prepared(shape);
-    const { effects = [], warnings, risks, refusals } = await review(steps);
+    const { effects = [], warnings: others, risks, refusals } = await review(steps);
+    const warnings = [...risks, ...others];
     if (shape.what.endsWith("writes later")) {
       cluster.run("dave", adding("dave", "dave/late", only("names/")));
       expect(cluster.tries("dave/late", put("names/late", ""))).toEqual(["written"]);

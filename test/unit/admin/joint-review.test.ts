@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import type { Present } from "../../../admin/review/present.ts";
 import { reviewLines } from "../../../admin/review/review.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { parseSize } from "../../../cli/input/numbers.ts";
 import type { ClientRights } from "../../../client/base/client-rights.ts";
 import { compare, op } from "../../../client/kv/operations.ts";
@@ -183,9 +183,9 @@ it.each([
   expect(() => parseSize(text)).toThrow("such as 500MiB"),
 );
 
-it("a proposal's review warns if the cluster's current state could not be read", () => {
-  const { warnings } = reviewed(steps({ type: "revoke", id: appId }), { present: null });
-  expect(warnings.map(({ code }) => code)).toEqual(["PRESENT_UNKNOWN"]);
+it("it is a risk if the cluster's current state could not be read", () => {
+  const { risks } = reviewed(steps({ type: "revoke", id: appId }), { present: null });
+  expect(risks.map(({ code }) => code)).toEqual(["PRESENT_UNKNOWN"]);
 });
 
 const keys = publicKeysBytes(app);

@@ -1,7 +1,7 @@
 /** Four named parties with a threshold of three, and helpers that build and review proposals, also dishonest ones. */
 import { type Review, type ReviewContext, reviewOf } from "../../../admin/review/review.ts";
 import type { StepContext } from "../../../admin/review/standard-steps.ts";
-import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/route/steps.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
@@ -26,7 +26,7 @@ export function steps(change: ProposedChange, context: Partial<StepContext> = {}
     view,
     level: LEVEL_NEWEST,
     names,
-    clients: { open: false, clients: [] },
+    isOpen: false,
     ...context,
   });
 }
@@ -44,7 +44,7 @@ export function proposalOf(list: readonly Step[], fields: Partial<Proposal> = {}
 
 export function reviewed(what: Proposal | readonly Step[], context: Partial<ReviewContext> = {}): Review {
   const known = { crypto, chain: ViewChain.of(view), names, nowMs: NOW_MS, level: LEVEL_NEWEST };
-  return reviewOf("steps" in what ? what : proposalOf(what), { ...known, chartered: true, pending: [], ...context });
+  return reviewOf("steps" in what ? what : proposalOf(what), { ...known, pending: [], ...context });
 }
 
 export function joiningParty(name: string, replica = 4, cluster = view.cluster) {

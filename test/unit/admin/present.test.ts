@@ -1,8 +1,8 @@
 /** Which comparisons protect the keys that a review has shown, on the real executor. */
 import { expect, it } from "vitest";
-import { type JointChange, jointStep } from "../../../admin/joint-steps.ts";
 import { readPresent } from "../../../admin/reads/read-present.ts";
 import { reviewLines } from "../../../admin/review/review.ts";
+import { type JointChange, jointStep } from "../../../admin/route/joint-steps.ts";
 import { compare, op } from "../../../client/kv/operations.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { offer, outcome, rule, Shared } from "../service/rules/fixture.ts";

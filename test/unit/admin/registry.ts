@@ -1,7 +1,7 @@
 import { readPresent } from "../../../admin/reads/read-present.ts";
 import type { Present } from "../../../admin/review/present.ts";
 import type { StepContext } from "../../../admin/review/standard-steps.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
 import { adding, only, PARTIES, rule, Shared } from "../service/rules/fixture.ts";
@@ -35,5 +35,10 @@ export async function proposedAt(
   const signed = stepsWith(present);
   const review = reviewed(proposalOf(signed, { number }), { ...context, chain, present });
   const plain = (findings: readonly { text: string }[]) => findings.map(({ text }) => text.replace(/ \(\w{8}\)/g, ""));
-  return { signed, review, effects: plain(review.effects ?? []), warnings: plain(review.warnings).join("\n") };
+  return {
+    signed,
+    review,
+    effects: plain(review.effects ?? []),
+    warnings: plain([...review.risks, ...review.warnings]).join("\n"),
+  };
 }

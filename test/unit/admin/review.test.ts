@@ -16,7 +16,12 @@ import {
   withReady,
 } from "../../../protocol/membership/reconfiguration.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
-import { encodeSignedStatement, encodeUpgrade, signStatement } from "../../../protocol/ordering/administration.ts";
+import {
+  decodeSignedStatement,
+  encodeSignedStatement,
+  encodeUpgrade,
+  signStatement,
+} from "../../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import { encodeClientEncryption, encodeRetention } from "../../../protocol/ordering/settings.ts";
 import type { Member, View } from "../../../protocol/ordering/view.ts";
@@ -89,13 +94,7 @@ describe("the review text of a proposal", () => {
 
   it("shows every signed field, and takes its title from the steps, not from the proposer's note", () => {
     const proposal = proposalOf(grant, { note: "revoke client 1234" });
-    const others: Partial<Proposal>[] = [
-      {},
-      { number: proposal.number + 1 },
-      { notAfterMs: NOW_MS },
-      { note: "" },
-      { dropsOldClients: true },
-    ];
+    const others: Partial<Proposal>[] = [{}, { number: proposal.number + 1 }, { notAfterMs: NOW_MS }, { note: "" }];
     const texts = others.map((other) =>
       reviewLines(reviewed({ ...proposal, ...other }))
         .slice(1)
@@ -198,21 +197,25 @@ describe("the review of a proposal", () => {
     expect(refusalsOf(join, { chain })).toEqual(["OTHER_VIEW"]);
   });
 
-  it("refuses steps that need a higher protocol level, and an upgrade that skips a level", () => {
-    expect(refusalsOf(join, { level: 5 })).toEqual(["LEVEL", "LEVEL"]);
-    expect(refusalsOf([...steps({ type: "upgrade" }, { level: 5 }), ...join], { level: 5 })).toEqual([]);
+  it("accepts only an upgrade or a quota below the level of the last release, and no upgrade that skips a level", () => {
+    const [upgrade, quota] = [
+      steps({ type: "upgrade" }, { level: 7 }),
+      steps({ type: "quota", party: "bob", bytes: 1 }),
+    ];
+    expect([join, [...upgrade, ...join], upgrade, quota].map((list) => refusalsOf(list, { level: 7 }))).toEqual([
+      ["LEVEL"],
+      ["LEVEL"],
+      [],
+      [],
+    ]);
+    expect(refusalsOf(join, { level: 11 })).toEqual([]);
     expect(refusalsOf(steps({ type: "upgrade" }, { level: 5 }), { level: 4 })).toEqual(["LEVEL"]);
   });
 
-  it("refuses a replica's join that older SDKs cannot follow, unless it is declared or parties founded the cluster", () => {
-    expect(refusalsOf(join, { chartered: false })).toEqual(["OLD_CLIENTS"]);
-    const saying = reviewed(proposalOf(join, { dropsOldClients: true }), { chartered: false });
-    expect(saying.refusals).toEqual([]);
-    expect(reviewLines(saying)).toContainEqual(expect.stringMatching(/^drops old clients/));
+  it("refuses a change of members that includes a READY, which would be stale before the last signature", () => {
+    expect(refusalsOf([decodeSignedStatement(world.command(view, world.adding(view, 6)))])).toContain("READY_AGE");
   });
-});
 
-describe("after the required administrators approved a replica's join", () => {
   it("the submitter cannot substitute other keys or another address for the new replica", () => {
     const signers = world.administrators
       .slice(0, 3)
@@ -276,11 +279,9 @@ describe("the review of a proposal that concentrates power in one party", () => 
     expect(reviewLines(review).join("\n")).toContain(party.file.keys.admin.signKey);
   });
 
-  it("reports no risk for power that a party already had, or for unnamed keys below protocol level 6", () => {
+  it("reports no risk for power that a party already had", () => {
     const one = new Map([...names.keys()].map((key) => [key, "owner"]));
     for (const present of [one, new Map()]) expect(reviewed(grant, { names: present }).risks).toEqual([]);
-    const review = reviewed(second, { level: 5, names: new Map() });
-    expect([review.risks, codes(review.warnings)]).toEqual([[], ["NEW_KEYS", "UNNAMED_KEY"]]);
   });
 });
 
@@ -289,14 +290,15 @@ describe("the review of a proposal while others are pending", () => {
     const proposal = proposalOf(list, { number: NOW_MS * 1_000 + offset });
     return [{ id: reviewed(proposal).id, proposal, approvers: administrators.slice(0, approvals) }];
   };
-  const told = (...given: Parameters<typeof reviewed>) => codes(reviewed(...given).warnings);
+  const told = (...given: Parameters<typeof reviewed>) =>
+    codes([...reviewed(...given).risks, ...reviewed(...given).warnings]);
 
-  it("warns of those that it would void: with the same subject or view, or any earlier one below protocol level 6", () => {
+  it("warns of those that it would void: with the same subject or view", () => {
     const pending = pendingOf(grant, -5);
     expect(reviewed(grant, { pending }).warnings).toEqual([
       { code: "VOIDS", text: expect.stringContaining(pending[0]?.id.slice(0, 12) as string) },
     ]);
-    expect([told(limit, { pending }), told(limit, { pending, level: 5 })]).toEqual([[], ["VOIDS"]]);
+    expect(told(limit, { pending })).toEqual([]);
     expect(told(steps({ type: "setAddress", id: 1, address: addressOf(9) }), { pending: pendingOf(join, 5) })).toEqual([
       "VOIDS",
       "STILL_COMPLETABLE",
@@ -323,10 +325,10 @@ describe("the review of a proposal while others are pending", () => {
     expect(told(revoke, { pending: pendingOf(grant, 5) })).toEqual(["UNDONE_BY"]);
   });
 
-  it("warns if a lower approval threshold would complete another proposal, or is too low", () => {
+  it("finds a risk if a lower approval threshold would complete another proposal, or is too low", () => {
     const lower = (threshold: number) => steps({ type: "administrators", keys: administrators, threshold });
     expect(told(lower(2), { pending: pendingOf(grant, -5, 1) })).toEqual([]);
     expect(told(lower(2), { pending: pendingOf(grant, -5, 2) })).toEqual(["COMPLETES"]);
-    expect(told(lower(1))).toEqual(["SOLE_CONTROL", "THRESHOLD"]);
+    expect(told(lower(1))).toEqual(["SOLE_CONTROL", "LOW_THRESHOLD"]);
   });
 });

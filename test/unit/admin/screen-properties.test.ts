@@ -5,7 +5,7 @@ import { readPresent } from "../../../admin/reads/read-present.ts";
 import { type OfflineContext, offlineReviewOf } from "../../../admin/review/offline.ts";
 import { planOf } from "../../../admin/review/plan.ts";
 import type { Review } from "../../../admin/review/review.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { screenText } from "../../../cli/proposal/text.ts";
 import { compare, op } from "../../../client/index.ts";
 import { bytesOf, hex, latin1 } from "../../../protocol/base/bytes.ts";
@@ -32,7 +32,7 @@ const PROVEN = new Map([...known.names].map(([key, name]) => [key, { name, signe
 const UNPROVEN = { proven: new Map() };
 
 function offline(what: Proposal | readonly Step[], context: Partial<OfflineContext> = {}): Review {
-  const honest = { crypto, chain: known.chain, nowMs: NOW_MS, chartered: true, proven: PROVEN, claimed: known.names };
+  const honest = { crypto, chain: known.chain, nowMs: NOW_MS, proven: PROVEN, claimed: known.names };
   return offlineReviewOf("steps" in what ? what : proposalOf(what), { ...honest, ...context });
 }
 
@@ -134,8 +134,8 @@ function vary(path: string, value: unknown): unknown[] {
   return [Uint8Array.of(...value, 48), Uint8Array.of(...value.slice(0, -1), 57)];
 }
 
-/** The review warns where the date matters, and a joiner signs its own ports. */
-const HARMLESS = /^\.number$|member\.(peer|admin)Port$/;
+/** The review warns where the date matters, the flag has no effect, and a joiner signs its own ports. */
+const HARMLESS = /^\.number$|^\.dropsOldClients$|member\.(peer|admin)Port$/;
 
 async function printAll(proposal: Proposal): Promise<string[]> {
   const ofFile = offline(proposal);
@@ -275,12 +275,15 @@ test("a file that claims that one party has all keys already does not hide that 
 });
 
 test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
-  "without proofs, %s shows no name of the file, draws a warning, and needs --force only as online",
+  "without proofs, %s shows no name of the file, and needs --force as online, or if it changes seats",
   async (_, change) => {
     const { signed, review: online } = await proposed(cluster, change);
     const codesOf = (findings: Review["risks"]): string[] => [...new Set(findings.map(({ code }) => code))].sort();
     const [proven, unproven] = [offline(signed), offline(signed, UNPROVEN)];
-    expect([codesOf(proven.risks), codesOf(unproven.risks)]).toEqual([codesOf(online.risks), codesOf(online.risks)]);
+    expect(codesOf(proven.risks)).toEqual(codesOf(online.risks));
+    const changesSeats = proven.warnings.some(({ code }) => code === "HOLDERS_OUTDATED");
+    expect(codesOf(unproven.risks).includes("HOLDERS_UNKNOWN")).toBe(changesSeats);
+    expect(unproven.risks.length > 0).toBe(changesSeats || online.risks.length > 0);
     expect(codesOf(unproven.warnings)).toContain("NAMES_UNPROVEN");
     expect(codesOf(proven.warnings).join()).not.toMatch(/NAMES_|HOLDERS_UNKNOWN/);
     const claimed = new Map([...known.names].map(([key, name]) => [key, `forged-${name}`]));
@@ -290,10 +293,7 @@ test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
 );
 
 test("a leaver that only the file names is not shown", async () => {
-  const signed = steps(
-    { type: "removeParty", name: "dave" },
-    { view: VIEW, names: known.names, clients: { open: true, clients: [] } },
-  );
+  const signed = steps({ type: "removeParty", name: "dave" }, { view: VIEW, names: known.names, isOpen: true });
   expect(print(offline(signed))).toContain("dave leaves");
   expect(JSON.stringify(offline(signed, UNPROVEN))).not.toMatch(/dave|NON_STANDARD/);
 });
@@ -303,6 +303,6 @@ test("swapped names do not make the theft of a seat look like a rotation", async
   const theft = { ...rotation("dave"), keys: [NEW_KEY, ...ADMINISTRATORS.slice(1)] } as ProposedChange;
   const claimed = new Map([...known.names, [alice, "dave"], [dave, "alice"]]);
   expect(print(offline((await proposed(cluster, theft)).signed, { claimed }))).toMatch(
-    /alice loses: administrator.*disagrees with the proven name.*warning: dave would have 2/s,
+    /alice loses: administrator.*disagrees with the proven name.*needs --force: dave would have 2/s,
   );
 });

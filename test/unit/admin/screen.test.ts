@@ -5,15 +5,14 @@ import { expect, test } from "vitest";
 import { planOf } from "../../../admin/review/plan.ts";
 import type { Review } from "../../../admin/review/review.ts";
 import { screenLines } from "../../../admin/review/screen.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { folded } from "../../../cli/terminal/folding.ts";
 import { op } from "../../../client/kv/operations.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { REPLICA_ID_MAX } from "../../../protocol/base/limits.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
-import { encodeStep } from "../../../protocol/governance/statements.ts";
 import { viewOf } from "../../../protocol/ordering/view.ts";
-import { addressOf, crypto, memberFrom } from "../protocol/view-fixture.ts";
+import { addressOf, crypto } from "../protocol/view-fixture.ts";
 import { CLUSTER } from "../service/fixtures.ts";
 import { adding, id, keyOf, only } from "../service/rules/fixture.ts";
 import { put } from "../service/store/fixture.ts";
@@ -94,13 +93,6 @@ test("names that give one party the threshold are announced last", () => {
 
 const screenOf = async (change: ProposedChange, cluster = parties()) =>
   screenLines((await proposed(cluster, change)).review).join("\n");
-
-test("a lone invitation shows the address and both keys of the replica that may fetch all data", () => {
-  const member = memberFrom(4, keyOf("next"));
-  const screen = screenLines(reviewed([encodeStep("invite", member)])).join("\n");
-  for (const shown of [hex(member.signKey), hex(member.boxKey), `${member.clientPort}`])
-    expect(screen).toContain(shown);
-});
 
 test("a party that joins with the last replica id draws a warning", async () => {
   const file = joiningParty("erin", REPLICA_ID_MAX, CLUSTER).file;

@@ -4,10 +4,9 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { NON_STANDARD } from "../../../admin/review/finding.ts";
 import { partyOfKey } from "../../../admin/review/parties.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
-import { clientRightsOf } from "../../../client/base/client-rights.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { op } from "../../../client/kv/operations.ts";
-import { fromHex, hex } from "../../../protocol/base/bytes.ts";
+import { hex } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { clientIdOf, type Identity, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { signPartyFile } from "../../../protocol/governance/party-file.ts";
@@ -106,10 +105,9 @@ it(
       const names = new Map(
         [...seated, ...renamed.map((each) => [each.key, each.name] as const)].filter(([, given]) => given),
       );
-      const clients = clientIds.map((id) => clientRightsOf({ type: "founding", id: fromHex(id) }, 0));
       let written: ReturnType<typeof steps>;
       try {
-        written = steps(drawn, { level, names, clients: { open, clients } });
+        written = steps(drawn, { level, names, isOpen: open });
       } catch (error) {
         if (error instanceof QuorateError) return;
         throw error;

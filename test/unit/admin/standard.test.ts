@@ -2,8 +2,7 @@
 import { expect, it } from "vitest";
 import { isStandard } from "../../../admin/review/finding.ts";
 import { requireApprovable } from "../../../admin/review/review.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
-import { clientRightsOf } from "../../../client/base/client-rights.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { fromHex, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { JOINT_WRITER_ID } from "../../../protocol/governance/names.ts";
@@ -20,7 +19,6 @@ const stranger = newIdentity(crypto);
 const party = joiningParty("erin");
 const app = new Uint8Array(32).fill(7);
 const known = new Map([...names, [hex(app), "dave/app"]]);
-const clients = [clientRightsOf({ type: "founding", id: app }, 0)];
 const replace = { type: "replaceParty", name: "dave", party } as const;
 const [alice, ...others] = administrators as [Uint8Array, ...Uint8Array[]];
 const rotation = {
@@ -46,20 +44,19 @@ it.each<[string, ProposedChange]>([
   ["a replacement", { ...replace, successor: "erin" }],
   ["a party's new keys", { ...replace, party: joiningParty("dave") }],
   ["a party's new keys without rights", { ...replace, party: { ...joiningParty("dave"), clients: "none" } }],
-])("the steps for %s are standard in the form of each level, also in an open cluster", (_, change) => {
-  for (const level of [6, 7]) {
-    for (const open of [false, true]) {
-      const list = steps(change, { level, names: known, clients: { open, clients } });
-      expect(isStandard(reviewed(list, { names: known })), `level ${level}, open: ${open}`).toBe(true);
-    }
-  }
+])("the steps for %s are standard, also in an open cluster", (_, change) => {
+  for (const isOpen of [false, true])
+    expect(
+      isStandard(reviewed(steps(change, { level: 11, names: known, isOpen }), { names: known })),
+      `open: ${isOpen}`,
+    ).toBe(true);
 });
 
-it("the invitation and the join that --sign-only writes are standard, but not those of a proposal alone", () => {
+it("neither an invitation nor a join is standard alone", () => {
   const member = world.newMember(6);
   const files = [encodeStep("invite", member), decodeSignedStatement(world.command(view, world.adding(view, 6)))];
   const all = [...files, ...steps({ type: "add", member })];
-  expect(all.map((step) => isStandard(reviewed([step])))).toEqual([true, true, false, false]);
+  expect(all.map((step) => isStandard(reviewed([step])))).toEqual([false, false, false, false]);
 });
 
 it("a partly done replacement stays standard, also in a file without the former replica's name", () => {
@@ -98,8 +95,7 @@ it("the review of an administrator's new key shows the replaced seat", () => {
 
 it("a name for the joint writer is neither written nor approved, but can be deleted", () => {
   expect(() => steps({ type: "name", names: [{ key: JOINT_WRITER_ID, name: "dave" }] })).toThrow("joint writer");
-  const refusalsOf = (name: string) =>
-    reviewed([encodeStep("name", { key: fromHex(JOINT_WRITER_ID), name })], { level: 7 }).refusals;
+  const refusalsOf = (name: string) => reviewed([encodeStep("name", { key: fromHex(JOINT_WRITER_ID), name })]).refusals;
   expect([refusalsOf("dave"), refusalsOf("")]).toMatchObject([[{ code: "STEP_INVALID" }], []]);
 });
 

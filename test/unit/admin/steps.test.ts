@@ -1,15 +1,11 @@
 /** The steps that a change becomes (protocol section 11, "What an approver sees"). */
 import { describe, expect, it } from "vitest";
-import type { ClientRights } from "../../../client/base/client-rights.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
 import { decodeUpgrade } from "../../../protocol/ordering/administration.ts";
 import { crypto } from "../protocol/view-fixture.ts";
 import { joiningParty, names, reviewed, steps } from "./named-parties.ts";
 
-const client = (digit: string, state: ClientRights["state"] = "granted"): ClientRights => {
-  return { id: digit.repeat(64), state, keys: null, read: [], write: [], expiresMs: null };
-};
 const typesOf = (list: readonly { type: string }[]): string => list.map(({ type }) => type).join(" ");
 
 describe("a proposal for a replica's new address", () => {
@@ -27,19 +23,15 @@ describe("a proposal for a replica's new address", () => {
 
 describe("the steps of a proposal that changes parties", () => {
   it("come in the order: invite the replica, change members, change rights, set names, change administrators", () => {
-    const clients = [client("1"), client("2", "founding"), client("3"), client("4"), client("5", "revoked")];
-    const given = ["dave", "dave/app", "daveson", undefined, "dave/old"];
-    const all = new Map([...names, ...clients.flatMap(({ id }, at) => (given[at] ? [[id, given[at]] as const] : []))]);
     const change = { type: "replaceParty", name: "dave", party: joiningParty("erin") } as const;
-    const review = reviewed(steps(change, { level: 6, names: all, clients: { open: false, clients } }), { names: all });
-    expect(typesOf(review.steps)).toBe("invite reconfigure revoke revoke grant name name name reconfigure");
-    expect(review.steps.slice(2, 4).map(({ fields }) => fields[0]?.value)).toEqual(["1".repeat(64), "2".repeat(64)]);
+    const review = reviewed(steps(change));
+    expect(typesOf(review.steps)).toBe("invite reconfigure revoke grant name name name reconfigure");
     expect(review).toMatchObject({ refusals: [], risks: [] });
     expect(review.parties.map(({ party }) => party)).toEqual(["alice", "bob", "carol", "erin"]);
   });
 
   it("include no grant in a cluster that admits any client, since it would refuse the grant", () => {
-    const list = steps({ type: "addParty", party: joiningParty("erin") }, { clients: { open: true, clients: [] } });
+    const list = steps({ type: "addParty", party: joiningParty("erin") }, { isOpen: true });
     expect(typesOf(list)).toBe("invite reconfigure name name name reconfigure");
   });
 
@@ -62,7 +54,7 @@ describe("the steps of a proposal that changes parties", () => {
       refusals: [],
       risks: expect.arrayContaining([expect.objectContaining({ code: "PARTY_POWER" })]),
     });
-    expect(review.risks[0]).toMatchObject({ code: "UNGUARDED_REMOVAL", text: expect.stringMatching(/^replica 3 /) });
+    expect(review.risks[1]).toMatchObject({ code: "UNGUARDED_REMOVAL", text: expect.stringMatching(/^replica 3 /) });
   });
 
   it("may replace a party with itself, but fail for a name in use, an unknown party or a modified party file", () => {

@@ -57,7 +57,12 @@ import { type Cluster, type ClusterFile, clusterOf } from "../../../protocol/mem
 import { type DecidedBatch, nextView, reconfigurationResult } from "../../../protocol/membership/next-view.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
 import { encodeLink, type Link } from "../../../protocol/membership/view-chain.ts";
-import { encodeAdministrationResult, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
+import {
+  attachesReady,
+  encodeAdministrationResult,
+  reconfigures,
+  upgradeIn,
+} from "../../../protocol/ordering/administration.ts";
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import {
   COLLECTOR,
@@ -397,7 +402,7 @@ export class FakeCluster implements Transport {
     if ("view" in next) {
       const requests = batch.requests.map(({ bytes }) => bytes);
       const instance = 1_000 * (before.id + 1);
-      const encoded = encodeBatch({ instance, timestampMs: batch.timestampMs, requests });
+      const encoded = encodeBatch({ instance, timestampMs: batch.timestampMs, requests, attaches: batch.attaches });
       const link = this.world.link(before, encoded, { instance, identities: this.world.identitiesOf(before) });
       this.#install({ link, view: next.view, except: [] });
     }
@@ -712,6 +717,7 @@ export class FakeCluster implements Transport {
         timestampMs: Math.floor(this.clock.wallMs()) + this.aheadMs,
         requests: [request],
         upgrade: upgradeIn(request)?.level,
+        attaches: attachesReady(request),
       };
       const [executed] = this.#executor.execute(batch, this.cluster.genesis).replies;
       if (!executed) throw new Error("no reply");

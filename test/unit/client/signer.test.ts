@@ -1,7 +1,7 @@
 /** Signing with an asynchronous signer, and the public key files that stand for one. */
 import { generateKeyPairSync, webcrypto } from "node:crypto";
 import { expect, test, vi } from "vitest";
-import { limitStep } from "../../../admin/administration.ts";
+import { limitStep } from "../../../admin/route/steps.ts";
 import { type AdministratorSigner, signWith, usableKey } from "../../../admin/signers/signer.ts";
 import { publicKeyIn, sshKeyBlob } from "../../../platform/public-key-file.ts";
 import { EMPTY } from "../../../protocol/base/bytes.ts";

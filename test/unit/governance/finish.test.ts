@@ -2,9 +2,9 @@
 /** The states of a proposal, and how it is finished (protocol section 11, "Proposals and ballots"). */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { FinishParts } from "../../../admin/ballots/finish.ts";
 import { planOf } from "../../../admin/review/plan.ts";
-import type { ProposedChange } from "../../../admin/steps.ts";
+import type { FinishParts } from "../../../admin/route/finish.ts";
+import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { hex, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
@@ -165,11 +165,12 @@ describe("executing an approved governance proposal", () => {
     }
     await expect(parties.finish(proposal)).rejects.toMatchObject({
       code: "LEVEL_UNKNOWN",
-      detail: { replicas: [1, 2] },
+      detail: { replicas: [1] },
     });
     expect(parties.ordered).toEqual([]);
     parties.liars.delete(1);
-    await parties.finish(proposal);
+    await expect(parties.finish(proposal)).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
+    await parties.finish(proposal, { without: [2] });
   });
 
   it("invites a joining replica, waits for its READY message, and reports each step", async () => {
@@ -317,7 +318,7 @@ describe("a single malicious administrator", () => {
     const parties = new Parties({ level: 3 });
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
     parties.send(stepOf(proposal, proposal.steps.length - 1), THREE);
-    await expect(parties.finish(proposal)).rejects.toThrow("below level 6 voids all older ones");
+    await expect(parties.finish(proposal)).rejects.toThrow("the proposal is void");
   });
 });
 

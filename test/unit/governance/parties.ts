@@ -4,14 +4,14 @@
  */
 
 import { BallotBox } from "../../../admin/ballots/ballot-box.ts";
-import { Finisher, type FinishParts } from "../../../admin/ballots/finish.ts";
 import type { FinishOptions, ProposalInfo } from "../../../admin/ballots/proposal-info.ts";
 import { Survey } from "../../../admin/ballots/survey.ts";
 import { Tallies } from "../../../admin/ballots/tally.ts";
 import type { MemberAnswer, MemberRequest } from "../../../admin/members/member-requests.ts";
 import { submitStatement } from "../../../admin/members/statements.ts";
 import { GovernanceReads } from "../../../admin/reads/reads.ts";
-import { type ProposedChange, stepsOf } from "../../../admin/steps.ts";
+import { Finisher, type FinishParts } from "../../../admin/route/finish.ts";
+import { type ProposedChange, stepsOf } from "../../../admin/route/steps.ts";
 import { systemClock } from "../../../client/base/clock.ts";
 import type { Clock } from "../../../client/base/ports.ts";
 import type { Session } from "../../../client/session/session.ts";
@@ -140,7 +140,7 @@ export class Parties {
 
   steps(change: ProposedChange, view = this.view): Step[] {
     const { level } = this.bench.executor;
-    return stepsOf(crypto, change, { view, level, names: new Map(), clients: { open: false, clients: [] } });
+    return stepsOf(crypto, change, { view, level, names: new Map(), isOpen: false });
   }
 
   proposal(change: ProposedChange | readonly Step[] = someGrant(), fields: Partial<Proposal> = {}): Proposal {
@@ -185,7 +185,7 @@ export class Parties {
   async finish(proposal: Proposal, options: FinishOptions = {}, parts: FinishParts = this.client()): Promise<void> {
     const survey = await Survey.take(parts, WAIT);
     const tally = survey.find(this.idOf(proposal));
-    await new Finisher(parts, tally, survey.stepsOf(tally), { ...options, ...WAIT }).run();
+    await new Finisher(parts, parts.tallies.approved(tally), survey.stepsOf(tally), { ...options, ...WAIT }).run();
   }
 
   status(replica: number, levelNewest = LEVEL_NEWEST): MemberAnswer {
@@ -222,7 +222,6 @@ export class Parties {
       box: new BallotBox({ crypto: verifying, clock, members, view: () => this.view, nowMs: () => this.nowMs }),
       reads: new GovernanceReads({ crypto, clock, members, session, ...WAIT }),
       tallies: new Tallies(verifying, this.keys.cluster),
-      chartered: true,
       submit: (signed, wait) => submitStatement(session as unknown as Session, signed, wait),
     };
   }

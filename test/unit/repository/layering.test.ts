@@ -126,7 +126,7 @@ const subFolders: Record<string, readonly string[]> = {
     "transports",
     "base",
   ],
-  admin: ["ballots", "reads", "review", "members", "signers"],
+  admin: ["route", "ballots", "reads", "review", "members", "signers"],
   protocol: ["proofs", "config", "governance", "gateway", "membership", "ordering", "store", "crypto", "base"],
   "server/consensus": [
     "leader-change",

@@ -15,11 +15,7 @@ test("every link, anchor, path, decision, protocol section and npm script cited 
 });
 
 /** Pages that may name a release. etcd-api.md names those of other projects. */
-const PAGES_WITH_RELEASES = [
-  "docs/advisories.md",
-  "docs/guides/etcd-api.md",
-  "docs/operating/upgrading.md",
-];
+const PAGES_WITH_RELEASES = ["docs/advisories.md", "docs/guides/etcd-api.md", "docs/operating/upgrading.md"];
 
 test("the manual names releases only in the changelog, the advisories and the upgrade pages", () => {
   const files = new Map(filesIn(root));
@@ -40,9 +36,6 @@ const PAGES_WITH_LEVELS = [
   "docs/operating/upgrading.md",
   "docs/reference/receipts.md",
   "docs/reference/store-protocol.md",
-  // Their sources still name old levels.
-  "docs/reference/cli.md",
-  "docs/reference/client.md",
 ];
 
 /** `before-level-6` is a value in the output of a command, and no statement about a level. */

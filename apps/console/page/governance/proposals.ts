@@ -4,7 +4,7 @@ import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import { isAbridged } from "../../../../admin/review/effects/phrases.ts";
 import { isStandard, SOLE_CONTROL } from "../../../../admin/review/finding.ts";
 import type { Finding, Review } from "../../../../admin/review/review.ts";
-import { detailLines, listTerms } from "../../../../admin/review/screen.ts";
+import { detailLines, termText } from "../../../../admin/review/screen.ts";
 import { timeText } from "../../../../client/base/text.ts";
 import type { Named, ProposalLine } from "../../api.ts";
 import { addressOf } from "../address.ts";
@@ -126,7 +126,7 @@ function summarize(proposal: ProposalInfo): Child[] {
   const { review } = proposal;
   const { effects: all = [], mainEffects = [], steps } = review;
   const isMerged = all.some(({ text }, at) => text !== mainEffects[at]?.text);
-  const lines = isOpen(proposal) ? [...detailLines(review), ...listTerms(review)] : [];
+  const lines = isOpen(proposal) ? [...detailLines(review), termText(review)] : [];
   if ([...mainEffects.map(({ text }) => text), ...lines].some(isAbridged))
     return [isMerged ? effects(all) : null, ...signed(proposal)];
   const summary = make("summary", {}, `Every field of ${counted(steps.length, "step")}`);
@@ -148,17 +148,17 @@ function findings({ refusals, risks, warnings }: Review): HTMLElement {
     "ul",
     { class: "notes" },
     ...notes("It cannot be approved", "bad", refusals),
-    ...notes("Approving it needs --force", "bad", risks),
     ...notes(
-      "One party gains control",
+      "One party gains control, so approving it needs --force",
       "bad",
-      warnings.filter(({ code }) => code === SOLE_CONTROL),
+      risks.filter(({ code }) => code === SOLE_CONTROL),
     ),
     ...notes(
-      "Warning",
-      "busy",
-      warnings.filter(({ code }) => code !== SOLE_CONTROL),
+      "Approving it needs --force",
+      "bad",
+      risks.filter(({ code }) => code !== SOLE_CONTROL),
     ),
+    ...notes("Warning", "busy", warnings),
   );
 }
 
@@ -182,15 +182,11 @@ function ballots({ approvals, rejections }: ProposalInfo, administrators: readon
 }
 
 function signed({ id, review, steps, state }: ProposalInfo): Child[] {
-  const { number, notAfterMs, dropsOldClients, parties } = review;
+  const { number, notAfterMs, parties } = review;
   const common = fields([
     { label: "id", value: id },
     { label: "made", value: `${timeText(Math.floor(number / 1_000))} (number ${number})` },
     { label: "valid until", value: timeText(notAfterMs) },
-    {
-      label: "drops old clients",
-      value: dropsOldClients ? "yes: programs with the SDK of release 0.1.0 must be updated first" : "no",
-    },
   ]);
   const items = review.steps.map((step, index) => {
     const { state: done = "waiting", reason = null } = steps[index] ?? {};

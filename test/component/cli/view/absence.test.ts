@@ -1,5 +1,6 @@
 // Tier: component
 /** Warnings and refusals before a change that would stop the cluster, on fake replicas. */
+
 import { writeFileSync } from "node:fs";
 import { PassThrough } from "node:stream";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -8,6 +9,7 @@ import { run as runWith } from "../../../../cli/program.ts";
 import * as keys from "../../../../cli/signers/keys.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { readIdentityFile } from "../../../../client/files/identity-file.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { keyFileText } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { folderPerTest, kv as run, testIo } from "../../../unit/cli/streams.ts";
@@ -17,7 +19,7 @@ const folder = folderPerTest();
 let cluster: FakeCluster;
 
 beforeEach(() => {
-  cluster = new FakeCluster({ clock: systemClock(), n: 4 });
+  cluster = new FakeCluster({ clock: systemClock(), level: LEVEL_NEWEST, n: 4 });
   writeFileSync(folder.in("cluster.json"), clusterFileText(cluster.file));
   for (const key of cluster.world.administrators)
     writeFileSync(folder.in("admin.key"), keyFileText("admin", key), { mode: 0o600 });
@@ -34,7 +36,7 @@ const kv = (line: string, answer?: string) =>
     network,
     ...(answer === undefined ? {} : { stdin: `${answer}\n`, terminal: true }),
   });
-const WARNING = /warning: this change would stop the cluster.*Absent: .*replica 3 /;
+const WARNING = /this change would stop the cluster.*Absent: .*replica 3 /;
 
 test.each([
   ["refuses with --yes in a script", "--yes", undefined, 4],
@@ -51,7 +53,7 @@ test.each([
 );
 
 test("kv view set-f 0 needs --force while a member is down, because that member may have lost its disk", async () => {
-  expect(await kv("view set-f 0 --yes")).toMatchObject({ code: 4, err: expect.stringMatching(/permanently.*--force/) });
+  expect(await kv("view set-f 0 --yes")).toMatchObject({ code: 4, err: expect.stringMatching(/permanent.*--force/) });
   expect(cluster.view.id).toBe(0);
   expect(await kv("view set-f 0 --yes --force")).toMatchObject({ code: 0, err: expect.stringMatching(WARNING) });
 });
@@ -59,6 +61,7 @@ test("kv view set-f 0 needs --force while a member is down, because that member 
 test("kv view set-f --dry-run warns, also in JSON, if the change would stall a cluster with a member down", async () => {
   expect((await kv("view set-f 0 --dry-run")).out).toMatch(WARNING);
   expect(JSON.parse((await kv("view set-f 0 --dry-run -o json")).out).warnings).toMatchObject([
+    { code: "NO_TOLERANCE" },
     { code: "STOPS_CLUSTER" },
     { code: "STRANDS_CLUSTER" },
   ]);
@@ -67,20 +70,20 @@ test("kv view set-f --dry-run warns, also in JSON, if the change would stall a c
 test("kv sign refuses if a member has stopped since --sign-only and the change would stop the cluster", async () => {
   const file = folder.in("change.json");
   cluster.replica(3).down = false;
-  expect((await kv(`view set-f 0 --yes --sign-only ${file}`)).err).not.toContain("warning");
+  expect((await kv(`view set-f 0 --yes --force --sign-only ${file}`)).err).not.toContain("would stop");
   cluster.replica(3).down = true;
   expect(await kv(`sign ${file} --yes`, "no")).toMatchObject({ code: 4, err: expect.stringMatching(WARNING) });
   expect(cluster.view.id).toBe(0);
 });
 
 test.each([
-  ["sign FILE", 4, 0, WARNING],
-  ["view set-f 0", 4, 0, WARNING],
+  ["sign FILE --force", 4, 0, WARNING],
+  ["view set-f 0 --force", 4, 0, WARNING],
   ["view set-address 2 --admin-port 7099", 0, 1, /warning: absent: replica 3 /],
 ])("kv %s notices a member that stops during the prompt", async (line, exit, view, warning) => {
   const file = folder.in("change.json");
   cluster.replica(3).down = false;
-  await kv(`view set-f 0 --yes --sign-only ${file}`);
+  await kv(`view set-f 0 --yes --force --sign-only ${file}`);
   const io = { ...testIo({ network, terminal: true }), stdin: Object.assign(new PassThrough(), { isTTY: true }) };
   const code = runWith(["--cluster", folder.in("cluster.json"), ...line.replace("FILE", file).split(" ")], io);
   await vi.waitFor(() => expect(io.err()).toContain("[y/N]"), 20_000);
@@ -90,7 +93,7 @@ test.each([
 });
 
 test.each([
-  ["set-f 0", undefined, 4],
+  ["set-f 0 --force", undefined, 4],
   ["set-address 2 --peer-port 7099", "no", 4],
 ])("kv view %s notices a member that stops while a signer is asked", async (change, answer, exit) => {
   const { signKey, signSeed } = await readIdentityFile(folder.in("admin.key"));

@@ -1,5 +1,6 @@
 // Tier: component
 /** `kv view`, and the files that `kv init` prepares for it, on fake replicas and fake admin ports. */
+
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -9,6 +10,7 @@ import * as signerKeys from "../../../../cli/signers/keys.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers, knownView } from "../../../../client/files/known-cluster.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { parseJoinFile, parseRotationFile, readyText } from "../../../../protocol/config/member-file.ts";
 import { keyFileText, newIdentity, parseKeyFile } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
@@ -31,7 +33,7 @@ let statuses: Map<number, object>;
 let path: string;
 
 beforeEach(() => {
-  cluster = new FakeCluster({ clock: systemClock(), n: 4 });
+  cluster = new FakeCluster({ clock: systemClock(), level: LEVEL_NEWEST, n: 4 });
   invitations = new Map();
   readies = new Map();
   statuses = new Map();
@@ -107,8 +109,8 @@ describe("kv view show", () => {
     cluster.reconfigure((view) => cluster.world.replacing(view, 0, 4));
     const { code, out, err } = await kv("view", "show");
     expect({ code, err }).toEqual({ code: 0, err: "" });
-    expect(out).toMatch(/^view 1 \(bft\): n=4 f=1 quorum=3, 1 of 1 administrators sign, level -\n/);
-    expect(out).toMatch(/\n4 {8}127\.0\.0\.1 {2}7040 {5}7041 {3}7042 {3}[0-9a-f]{16} {2}(yes|no) {6,7} -\n/);
+    expect(out).toMatch(/^view 1 \(bft\): n=4 f=1 quorum=3, 1 of 1 administrators sign, level \d+\n/);
+    expect(out).toMatch(/\n4 {8}127\.0\.0\.1 {2}7040 {5}7041 {3}7042 {3}[0-9a-f]{16} {2}(yes|no) {6,7} \d+\n/);
     const json = JSON.parse((await kv("view", "show", "-o", "json")).out);
     expect(json).toMatchObject({ view: 1, mode: "bft", n: 4, f: 1, quorum: 3, administrators: { threshold: 1 } });
     expect(json.members.map(({ id }: { id: number }) => id)).toEqual([1, 2, 3, 4]);
@@ -133,7 +135,11 @@ describe("membership changes with kv view", () => {
     const file = await prepared(4);
     const { code, out, err } = await kv("view", "add", file, "--yes");
     expect({ code, out }).toEqual({ code: 0, out: "view 1: n=5 f=1 quorum=4\n" });
-    expect(err).toBe(
+    const lines = err.split("\n");
+    expect(err).toContain(
+      `replica 4:            ${hex(parseJoinFile(readFileSync(file, "utf8"), "").member.signKey)}\n`,
+    );
+    expect([...lines.slice(0, 6), ...lines.slice(-2)].join("\n")).toBe(
       [
         "add replica 4 at 127.0.0.1:7040: view 0 -> 1",
         "                now  then",
@@ -262,7 +268,7 @@ describe("membership changes with kv view", () => {
   test.each([
     ["refuses a joiner that stops", true, 4, [0, 1, 2, 3]],
     ["accepts a joiner that keeps running", false, 0, [0, 1, 2, 3, 4]],
-  ])("with a member down, add %s while a signer is asked", async (_, stops, exit, members) => {
+  ])("with a member down, add %s after its READY", async (_, stops, exit, members) => {
     const file = await prepared(4);
     const { member } = parseJoinFile(readFileSync(file, "utf8"), "");
     const identityIn = (name: string) => parseKeyFile(readFileSync(folder.in(name), "utf8"), "").identity;
@@ -272,10 +278,14 @@ describe("membership changes with kv view", () => {
     cluster.replica(3).down = true;
     const { signKey, signSeed } = identityIn("admin.key");
     const sign = async (message: Uint8Array) => {
-      joiner.down = stops && invitations.size > 0;
-      if (joiner.down) statuses.delete(member.adminPort);
       return crypto.signer(signSeed)(message);
     };
+    const ready = readies.get(member.adminPort) as () => Response;
+    readies.set(member.adminPort, () => {
+      joiner.down = stops;
+      if (stops) statuses.delete(member.adminPort);
+      return ready();
+    });
     const read = vi.spyOn(signerKeys, "readAdministratorKey").mockResolvedValue({ signKey, sign });
     onTestFinished(() => read.mockRestore());
     const { code, err } = await kv("view", "add", file, "--yes");
@@ -313,12 +323,21 @@ describe("kv view set-administrators", () => {
     const { code, err } = await kv("view", "set-administrators", ...keys, "--threshold", "2", "--yes");
     expect(code).toBe(0);
     expect(err).toMatch(/^set the administrators' keys: 2 of 3 must sign: view 0 -> 1\n/);
-    expect(err).toContain(`note: key ${a.signKey.slice(0, 16)} now belongs to an administrator\n`);
-    expect(err).toMatch(/note: key [0-9a-f]{16} no longer belongs to an administrator\n/);
+    expect(err).toContain(`  administrator: ${a.signKey}\n`);
+    expect(err).toMatch(/loses: administrator \([0-9a-f]{8}\)/);
     expect(cluster.view).toMatchObject({ id: 1, administratorThreshold: 2 });
     const old = await kv("view", "set-f", "0", "--yes");
     expect(old).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
-    const signed = await kv("view", "set-f", "0", "--yes", "--admin-key", folder.in("a.key"), folder.in("b.key"));
+    const signed = await kv(
+      "view",
+      "set-f",
+      "0",
+      "--force",
+      "--yes",
+      "--admin-key",
+      folder.in("a.key"),
+      folder.in("b.key"),
+    );
     expect([signed.code, cluster.view.f]).toEqual([0, 0]);
   });
 
@@ -483,11 +502,11 @@ describe("a membership change with kv view", () => {
   });
 
   test("asks for confirmation, and requires --yes without a terminal", async () => {
-    const nobody = await kv("view", "set-f", "0");
+    const nobody = await kv("view", "set-f", "0", "--force");
     expect([nobody.code, nobody.out]).toEqual([2, ""]);
     expect(nobody.err).toMatch(/\nkv: cannot ask for confirmation without a terminal; add --yes [^\n]+\n$/);
     const asked = (stdin: string) =>
-      run(["--cluster", path, "--timeout", "20s", "view", "set-f", "0"], { network, stdin, terminal: true });
+      run(["--cluster", path, "--timeout", "20s", "view", "set-f", "0", "--force"], { network, stdin, terminal: true });
     expect((await asked("no\n")).err).toMatch(/nothing was changed\n$/);
     expect(cluster.view.id).toBe(0);
     expect((await asked("yes\n")).out).toContain("view 1: n=4 f=0 quorum=3");
@@ -541,14 +560,14 @@ describe("a membership change with kv view", () => {
         return null;
       };
     }
-    const { code, out } = await kvInVirtualTime("--timeout", "2s", "view", "set-f", "0", "--yes");
+    const { code, out } = await kvInVirtualTime("--timeout", "2s", "view", "set-f", "0", "--force", "--yes");
     expect({ code, out }).toEqual({ code: 0, out: "view 1: n=4 f=0 quorum=3\n" });
     expect(lost).toBeGreaterThan(0);
   });
 
   test("fails with EXPIRED if it is ordered after --valid-for has passed", async () => {
     cluster.aheadMs = 60_000;
-    const { code, err } = await kv("view", "set-f", "0", "--yes", "--valid-for", "30s");
+    const { code, err } = await kv("view", "set-f", "0", "--force", "--yes", "--valid-for", "30s");
     expect(code).toBe(4);
     expect(err).toMatch(/\nkv: the change is refused: EXPIRED: [^\n]+\n$/);
   });

@@ -1,9 +1,11 @@
 /** `Administration` on fake replicas: results and error messages. */
+
 import { describe, expect, test, vi } from "vitest";
 import { Administration } from "../../../../admin/administration.ts";
 import type { SignContext } from "../../../../admin/signers/signer.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
-import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { DEFAULT_RETENTION } from "../../../../protocol/ordering/settings.ts";
 import { LEVEL_2 } from "../../../support/levels.ts";
@@ -17,9 +19,16 @@ test("an admin call with too few administrator keys fails, and states how many w
     replica.behaviour = behaviours.says("REFUSED", utf8("NOT_ADMINISTRATOR"));
   }
   const administrators = cluster.world.administrators.slice(0, 1);
-  const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
+  const options = {
+    cluster: cluster.file,
+    identity: administrators[0] as Identity,
+    voters: administrators,
+    crypto,
+    clock,
+    transport: cluster,
+  };
   const administration = await awaitResult(clock, Administration.open(options));
-  expect(await errorOf(clock, administration.list())).toMatchObject({
+  expect(await errorOf(clock, administration.limitClients(7), 1_000)).toMatchObject({
     code: "NOT_ADMINISTRATOR",
     message: expect.stringMatching(/^2 of the cluster's administrators must sign; keys given: 1; .*--admin-key/),
     detail: { have: 1, need: 2 },
@@ -34,7 +43,14 @@ test("the admin client checks administrator keys against the current view, even 
   const after = newIdentity(crypto);
   cluster.reconfigure(() => ({ type: "administrators", keys: [after.signKey], threshold: 1 }));
   const open = (administrators: readonly (typeof after)[]) =>
-    Administration.open({ cluster: cluster.file, administrators, crypto, clock, transport: cluster });
+    Administration.open({
+      cluster: cluster.file,
+      identity: administrators[0] as Identity,
+      voters: administrators,
+      crypto,
+      clock,
+      transport: cluster,
+    });
   const administration = await awaitResult(clock, open([after]), 10_000);
   await awaitResult(clock, administration.close());
   const refused = errorOf(clock, open([before as typeof after]), 10_000);
@@ -45,10 +61,17 @@ test("the admin client reports an unknown outcome if the replicas reject its key
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
-  const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
+  const options = {
+    cluster: cluster.file,
+    identity: administrators[0] as Identity,
+    voters: administrators,
+    crypto,
+    clock,
+    transport: cluster,
+  };
   const administration = await awaitResult(clock, Administration.open(options));
   for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
-  const failure = administration.upgrade(1).catch((error) => error);
+  const failure = administration.limitClients(7).catch((error) => error);
   await clock.advance(100);
   for (const replica of cluster.replicas) {
     replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
@@ -64,12 +87,18 @@ test("the admin client reports an unknown outcome if the replicas reject its key
 
 test("close() ends a call that waits for its signer, and tells the signer", async () => {
   const clock = new FakeClock();
-  const cluster = new FakeCluster({ clock });
+  const cluster = new FakeCluster({ clock, level: LEVEL_NEWEST });
   const sign = vi.fn((_: Uint8Array, _context: SignContext) => new Promise<Uint8Array>(() => {}));
   const administrators = cluster.world.administrators.map(({ signKey }) => ({ signKey, sign }));
-  const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
+  const options = {
+    cluster: cluster.file,
+    voters: administrators,
+    crypto,
+    clock,
+    transport: cluster,
+  };
   const administration = await awaitResult(clock, Administration.open({ ...options, identity: newIdentity(crypto) }));
-  const failure = administration.upgrade(1).catch((error) => error);
+  const failure = administration.limitClients(7).catch((error) => error);
   await clock.advance(100);
   await awaitResult(clock, administration.close());
   expect(await awaitResult(clock, failure)).toMatchObject({ code: "CLOSED", detail: { outcome: "not-executed" } });
@@ -82,7 +111,14 @@ test("kv.level() returns protocol level 0 for a new cluster, and the new level a
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
   const kv = await awaitResult(clock, opened(cluster, clock));
-  const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
+  const options = {
+    cluster: cluster.file,
+    identity: administrators[0] as Identity,
+    voters: administrators,
+    crypto,
+    clock,
+    transport: cluster,
+  };
   const administration = await awaitResult(clock, Administration.open(options));
   expect(await awaitResult(clock, kv.level(), 1_000)).toBe(0);
   await awaitResult(clock, administration.upgrade(1), 1_000);
@@ -99,7 +135,14 @@ describe("the cluster's history retention setting", () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock, level });
     const { administrators } = cluster.world;
-    const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
+    const options = {
+      cluster: cluster.file,
+      identity: administrators[0] as Identity,
+      voters: administrators,
+      crypto,
+      clock,
+      transport: cluster,
+    };
     return { clock, cluster, administration: await awaitResult(clock, Administration.open(options)) };
   }
 

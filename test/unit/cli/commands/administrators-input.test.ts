@@ -1,7 +1,9 @@
 /** What `kv` and the SDK say about an administrator's key files, and about prefixes that end with a star. */
+
 import { generateKeyPairSync } from "node:crypto";
 import { chmodSync, writeFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
+import { Route } from "../../../../admin/route/route.ts";
 import { signKeyIn } from "../../../../cli/input/public-keys.ts";
 import { readAdministratorKey } from "../../../../cli/signers/keys.ts";
 import { connect, connectAdministration } from "../../../../client/index.ts";
@@ -80,11 +82,12 @@ test("Administration.grant refuses a star that ends a part of a string, but not 
   const { cluster, network, administrator } = started();
   const { transport } = network;
   await using administration = await connectAdministration({ cluster, transport, administrators: [administrator] });
-  const order = vi.spyOn(administration, "order").mockResolvedValue();
+  const order = vi.spyOn(Route.prototype, "send").mockResolvedValue();
   await administration.grant({ keys, write: [utf8("app/*"), "dns/*.example/"] });
   await expect(administration.grant({ keys, write: ["app/*"] })).rejects.toThrow(STAR);
   await expect(administration.grant({ keys, read: ["users/*/mail"] })).rejects.toThrow("is no wildcard");
   expect(order).toHaveBeenCalledOnce();
+  order.mockRestore();
 });
 
 test("Kv.addClient refuses a star before the cluster judges the call", async () => {

@@ -7,7 +7,7 @@ import { nameProofsText } from "../../../../admin/ballots/name-proofs.ts";
 import { proposalFileText, withApproval } from "../../../../admin/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import type { Network } from "../../../../admin/members/network.ts";
-import { type ProposedChange, stepsOf } from "../../../../admin/steps.ts";
+import { type ProposedChange, stepsOf } from "../../../../admin/route/steps.ts";
 import { buildProgram } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
 import { shortId, standingLines } from "../../../../cli/proposal/text.ts";
@@ -47,7 +47,7 @@ async function exported(
   const { view } = cluster;
   const nowMs = Date.now();
   const names = new Map([[hex(alice.signKey), "alice"]]);
-  const steps = stepsOf(crypto, change, { view, level: 6, names, clients: { open: false, clients: [] } });
+  const steps = stepsOf(crypto, change, { view, level: 6, names, isOpen: false });
   const proposal = {
     number: nowMs * 1_000,
     notAfterMs: nowMs + 3_600_000,

@@ -8,7 +8,7 @@ import { writeOrderFile } from "../../../../cli/view/order-file.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers } from "../../../../client/files/known-cluster.ts";
 import { fromHex, hex } from "../../../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { encodeNamedGrant } from "../../../../protocol/governance/party-access.ts";
 import { encodeAddressFile, signAddressList } from "../../../../protocol/membership/address-list.ts";
@@ -20,7 +20,6 @@ import {
   signStatement,
 } from "../../../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
-import { LEVEL_2 } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { folderPerTest, kv as run, testIo } from "../streams.ts";
 import { inVirtualTime } from "../virtual-time.ts";
@@ -33,7 +32,7 @@ let order: string;
 beforeEach(() => {
   path = folder.in("cluster.json");
   order = folder.in("order.json");
-  found(FOUNDING_LEVEL);
+  found(LEVEL_NEWEST);
 });
 
 /** Founds a cluster of three administrators, two of whom must sign. */
@@ -51,25 +50,29 @@ const as = (name: string, ...argv: string[]) =>
   run(["--cluster", path, "--timeout", "20s", ...argv, "--admin-key", folder.in(`${name}.key`)], { network });
 
 test("kv sign applies a change that needs two administrators when the second one signs it, and not before", async () => {
-  const signed = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
+  const signed = await as("alice", "view", "set-f", "0", "--yes", "--force", "--sign-only", order);
   expect(signed).toMatchObject({ code: 0, out: expect.stringContaining("has 1 of the 2 signatures that it needs") });
-  expect((await as("alice", "sign", order, "--yes")).out).toContain("has 1 of the 2 signatures");
+  expect((await as("alice", "sign", order, "--yes", "--force")).out).toContain("has 1 of the 2 signatures");
   const shown = await as("bob", "sign", order, "--dry-run", "--steps");
-  expect(shown).toMatchObject({ code: 0, out: expect.stringMatching(/^set f from 1 to 0: view 0 -> 1\n/) });
+  expect(shown).toMatchObject({ code: 0, out: expect.stringMatching(/^step 1: set f from 1 to 0: view 0 -> 1$/m) });
   const stranger = await as("mallory", "sign", order, "--yes");
   expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
+  expect(await as("bob", "sign", order, "--yes")).toMatchObject({
+    code: 4,
+    err: expect.stringContaining("add --force"),
+  });
   expect(cluster.view.id).toBe(0);
-  expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
+  expect(await as("bob", "sign", order, "--yes", "--force")).toMatchObject({ code: 0, out: "done\n" });
   expect([cluster.view.id, cluster.view.f]).toEqual([1, 0]);
-  const late = await as("carol", "sign", order, "--yes");
-  expect(late).toMatchObject({ code: 4, err: expect.stringContaining("signed for a view other than") });
+  expect(await as("carol", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
+  expect(cluster.view.id).toBe(1);
 });
 
 test("kv view set-f --sign-only - writes the partly signed change to stdout and its status message to stderr", async () => {
-  const { code, out, err } = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", "-");
+  const { code, out, err } = await as("alice", "view", "set-f", "0", "--yes", "--force", "--sign-only", "-");
   expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining("has 1 of the 2 signatures") });
   writeFileSync(order, out);
-  expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
+  expect(await as("bob", "sign", order, "--yes", "--force")).toMatchObject({ code: 0, out: "done\n" });
 });
 
 test("kv sign needs --force for a statement that kv does not write alone", async () => {
@@ -97,12 +100,7 @@ test("kv client grant and revoke can be signed offline, and kv sign --dry-run sh
   const again = await as("alice", "sign", order, "--yes", "-o", "json");
   expect(JSON.parse(again.out)).toEqual({ file: order, signatures: 1, needed: 2 });
   const shown = (await as("carol", "sign", order, "--dry-run", "--steps")).out;
-  expect(shown).toContain(`  keys:    ${keys}\n  read:    "a/"\n  write:   nothing\n  expires: never\nmade `);
-  cluster.statusOf = () => null;
-  expect((await as("carol", "sign", order, "--dry-run", "--steps", "--timeout", "200ms")).out).toMatch(
-    /other signed steps are unchecked.*warning: the names and pending proposals could not be read/s,
-  );
-  cluster.statusOf = () => ({});
+  expect(shown).toContain(`  keys:    ${keys}\n  read:    "a/"\n  write:   nothing\n  expires: never\n`);
   const id = /client: +(\w{64})/.exec(shown)?.[1] as string;
   expect((await as("alice", "client", "revoke", id, "--sign-only", order)).code).toBe(0);
   expect((await as("carol", "sign", order, "--dry-run", "--steps")).out).toContain(
@@ -137,7 +135,6 @@ test("kv client grant --sign-only --expires does not wait for the timeout of an 
 });
 
 test("kv retention set can be signed by two administrators, offline or in one command", async () => {
-  found(LEVEL_2);
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
   const text = "keep at most 86400 seconds of history, 5000000 changes, 4294967296 bytes\n";
@@ -168,7 +165,7 @@ test("kv sign rejects an invalid file, a missing file and a file for another clu
   expect(await as("bob", "sign", folder.in("missing"))).toMatchObject({ code: 2 });
   const other = new FakeCluster({ clock: systemClock() });
   writeFileSync(order, "");
-  await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
+  await as("alice", "view", "set-f", "0", "--yes", "--force", "--sign-only", order);
   writeFileSync(path, clusterFileText(other.file));
   expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("another cluster") });
 });

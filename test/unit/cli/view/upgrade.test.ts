@@ -1,4 +1,5 @@
 /** `kv view upgrade`, and the level check of `kv view add`, on fake replicas and fake admin ports. */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
@@ -51,7 +52,7 @@ const upgrade = (...argv: string[]) =>
 test("kv view upgrade raises the protocol level if every member supports it, and a second run does nothing", async () => {
   expect(await upgrade("--dry-run")).toEqual({
     code: 0,
-    out: `level 0 -> ${LEVEL_NEWEST}\nnote: afterwards no replica can go back to an earlier release, and kv snapshot needs this release\n`,
+    out: expect.stringMatching(`^level 0 -> ${LEVEL_NEWEST}\n[^]*note: afterwards no replica can go back`),
     err: "",
   });
   expect(cluster.level).toBe(0);
@@ -68,7 +69,9 @@ test("kv view upgrade refuses to raise the protocol level if members run an olde
   const { code, err } = await upgrade("--yes");
   expect({ code, err }).toEqual({
     code: 2,
-    err: `kv: replicas 1, 3 run a release that does not support level ${LEVEL_NEWEST}; install the new one there first [LEVEL_UNKNOWN]\n`,
+    err: expect.stringContaining(
+      `kv: replicas 1, 3 run a release that does not support level ${LEVEL_NEWEST}; install the new one there first [LEVEL_UNKNOWN]\n`,
+    ),
   });
   expect(cluster.level).toBe(0);
 });
@@ -93,9 +96,9 @@ test("kv view add refuses a replica whose release does not support the cluster's
   const init = ["init", "--join", "--dir", directory, "--base-port", "7040"];
   expect((await run(["--cluster", path, ...init], { network })).code).toBe(0);
   newest.set(7042, null);
-  const add = ["view", "add", join(directory, "join.json"), "--yes"];
+  const add = ["view", "add", join(directory, "join.json"), "--yes", "--force"];
   const { code, err } = await run(["--cluster", path, "--timeout", "5s", ...add], { network });
-  expect(code).toBe(2);
+  expect(code, err).toBe(2);
   expect(err).toContain(
     `replica 4 runs a release that supports levels up to 0, and this cluster is at level ${LEVEL_NEWEST}`,
   );

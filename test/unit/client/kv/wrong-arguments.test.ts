@@ -2,11 +2,11 @@
 import { describe, expect, test, vi } from "vitest";
 import { Administration } from "../../../../admin/administration.ts";
 import { Governance } from "../../../../admin/governance.ts";
-import { checkChange } from "../../../../admin/governance-options.ts";
-import { jointStep } from "../../../../admin/joint-steps.ts";
+import { jointStep } from "../../../../admin/route/joint-steps.ts";
+import { checkChange } from "../../../../admin/route/options.ts";
 import { compare, json, type Kv, op } from "../../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
-import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { crypto } from "../fake-replicas.ts";
 import { awaitResult, outcomeOf } from "../fixture.ts";
@@ -307,7 +307,10 @@ test("the methods of administrators refuse options that they do not have, and a 
   const { clock, cluster } = await filled();
   const { administrators } = cluster.world;
   const options = { cluster: cluster.file, crypto, clock, transport: cluster };
-  const administration = await awaitResult(clock, Administration.open({ ...options, administrators }));
+  const administration = await awaitResult(
+    clock,
+    Administration.open({ ...options, identity: administrators[0] as Identity }),
+  );
   const governance = await awaitResult(clock, Governance.open({ ...options, identity: newIdentity(crypto) }));
   const ignored = { expires: 1, signal: AbortSignal.abort() };
   const methods = [

@@ -1,7 +1,7 @@
 /** The options `ttl`, `keepTtl` and `timeLeft`, with the real service (docs/internals/store.md, "Keys with a TTL"). */
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
-import { jointStep } from "../../../../admin/joint-steps.ts";
+import { jointStep } from "../../../../admin/route/joint-steps.ts";
 import { bytes } from "../../../../client/base/codecs.ts";
 import type { ExpiryOptions } from "../../../../client/base/kv-types.ts";
 import type { NestedTxn } from "../../../../client/commands/txn-types.ts";

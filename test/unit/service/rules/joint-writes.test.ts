@@ -5,7 +5,7 @@ import { encodeJointWrite } from "../../../../protocol/governance/joint-write.ts
 import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
 import { CounterService } from "../counter-service.ts";
 import { compare, getAt, put } from "../store/fixture.ts";
-import { jointWrite, only, outcome, quota, resultsIn, rule, Shared, type Writes } from "./fixture.ts";
+import { adding, jointWrite, only, outcome, quota, resultsIn, rule, Shared, type Writes } from "./fixture.ts";
 
 const many = (count: number, one: (name: string) => Writes): Writes =>
   Object.assign({}, ...Array.from({ length: count }, (_, at) => one(`p${at}-`)));
@@ -112,4 +112,14 @@ test.each([
   cluster.restart();
   const body = encodeJointWrite({ type: "compact", revision: cluster.executor.revision });
   expect(outcome(cluster.submit(cluster.requestOf({ type: "apply", ...times, body })))).toBe(result);
+});
+
+test.each([
+  [12, /rule joint for "flags\/"\): it changes only by proposal; use --propose$/],
+  [11, /has no right to write "flags\/a"/],
+])("at level %i, a client without the right that writes under a joint rule is told %s", (level, message) => {
+  const cluster = new Shared({ level });
+  cluster.run("dave", adding("dave", "dave/app", only("names/")));
+  cluster.apply(rule("flags/", "joint"));
+  expect(cluster.run("dave/app", put("flags/a", "1")).message).toMatch(message);
 });

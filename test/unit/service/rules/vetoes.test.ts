@@ -3,8 +3,8 @@
  * "Rules").
  */
 import { describe, expect, test } from "vitest";
-import { jointStep } from "../../../../admin/joint-steps.ts";
 import type { Present } from "../../../../admin/review/present.ts";
+import { jointStep } from "../../../../admin/route/joint-steps.ts";
 import { bytesOf } from "../../../../protocol/base/bytes.ts";
 import { presentPage } from "../../../../server/governance/present.ts";
 import { getAt, put, remove, set } from "../store/fixture.ts";

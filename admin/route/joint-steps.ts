@@ -3,34 +3,40 @@
  * "Joint writes").
  */
 
-import { boundOf, isPermanent, numberOf } from "../client/base/arguments.ts";
-import { bytes, type Codec, utf8 } from "../client/base/codecs.ts";
-import type { Key } from "../client/base/kv-types.ts";
-import { deleteRangeCommand } from "../client/commands/deletion-bounds.ts";
-import { Scope } from "../client/commands/scope.ts";
-import type { Condition, Operation } from "../client/commands/txn-types.ts";
-import { checkOperation } from "../client/kv/kv-options.ts";
-import { comparisonOf } from "../client/kv/transaction.ts";
-import { bytesOf, EMPTY, latin1 } from "../protocol/base/bytes.ts";
-import { QuorateError } from "../protocol/base/errors.ts";
-import { SINCE } from "../protocol/base/levels.ts";
-import { TXN_LIST_MAX } from "../protocol/base/limits.ts";
-import { JOINT_WRITE_BYTES_MAX, type JointOperation, type JointWrite } from "../protocol/governance/joint-write.ts";
-import type { Step } from "../protocol/governance/proposal.ts";
-import { QUOTA_PREFIX, RULE_PREFIX, type RuleKind, ruleValue, SUCCESSOR_PREFIX } from "../protocol/governance/rules.ts";
-import { encodeStep } from "../protocol/governance/statements.ts";
-import { isOneKey, type KeyRange, rangeOfPrefix } from "../protocol/store/key-ranges.ts";
-import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../protocol/store/store-commands.ts";
-import { keysIn } from "./review/access-state.ts";
-import { rangeOf } from "./review/after-steps.ts";
-import { idOf, isInertPolicyKey, type Present, rangesAtStake } from "./review/present.ts";
+import { boundOf, isPermanent, numberOf } from "../../client/base/arguments.ts";
+import { bytes, type Codec, utf8 } from "../../client/base/codecs.ts";
+import type { Key } from "../../client/base/kv-types.ts";
+import { deleteRangeCommand } from "../../client/commands/deletion-bounds.ts";
+import { Scope } from "../../client/commands/scope.ts";
+import type { Condition, Operation } from "../../client/commands/txn-types.ts";
+import { checkOperation } from "../../client/kv/kv-options.ts";
+import { comparisonOf } from "../../client/kv/transaction.ts";
+import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
+import { JOINT_WRITE_BYTES_MAX, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import {
+  QUOTA_PREFIX,
+  RULE_PREFIX,
+  type RuleKind,
+  ruleValue,
+  SUCCESSOR_PREFIX,
+} from "../../protocol/governance/rules.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
+import { isOneKey, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { keysIn } from "../review/access-state.ts";
+import { rangeOf } from "../review/after-steps.ts";
+import { idOf, isInertPolicyKey, type Present, rangesAtStake } from "../review/present.ts";
 
 type Value = string | Uint8Array;
 
 /**
- * A change of keys that the administrators make together; it needs level 7. Unless `compare` is false, the proposal is
+ * A change of keys that the administrators make together. Unless `compare` is false, the proposal is
  * void if one of its keys changes first. A `kind` or `bytes` of null deletes the rule or quota, and the party `*` means
- * the default quota. `successor` needs level 8, and gives the keys of a removed party to another one.
+ * the default quota. `successor` gives the keys of a removed party to another one.
  */
 export type JointChange =
   | { readonly type: "compact"; readonly revision: bigint }
@@ -80,7 +86,7 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
     // What a client wrote under a prefix of the policy counts as absent, so that it cannot void the proposal.
     const isAbsent = level >= SINCE.unvetoedRules && isInertPolicyKey(range, found);
     const comparison = unchanged(range, isAbsent ? 0 : found.modRevision);
-    if (level < SINCE.keyCounts || isOneKey(range)) return [comparison];
+    if (isOneKey(range)) return [comparison];
     return [
       comparison,
       { ...comparison, target: KEY_COUNT_TARGET, relation: RELATIONS.indexOf("="), number: keysIn(found) },

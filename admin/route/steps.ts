@@ -1,23 +1,26 @@
 /** Turns the arguments of a change into the steps of a proposal (protocol section 11). */
 
-import type { HistoryLimits } from "../client/base/kv-types.ts";
-import { QuorateError } from "../protocol/base/errors.ts";
-import type { Crypto } from "../protocol/crypto/contract.ts";
-import { clientIdOf } from "../protocol/crypto/identity.ts";
+import { grantBody } from "../../client/base/grant-arguments.ts";
+import type { HistoryLimits, Key } from "../../client/base/kv-types.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { CLIENTS_MAX, HISTORY_LIMITS } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import {
   joiningMember,
   type PartyFile,
   partyFileSchema,
   partyGrant,
   verifyParty,
-} from "../protocol/governance/party-file.ts";
-import type { Step } from "../protocol/governance/proposal.ts";
-import { firstIssue } from "../protocol/membership/cluster.ts";
-import type { Address, Change } from "../protocol/membership/reconfiguration.ts";
-import type { Member, ReplicaId } from "../protocol/ordering/view.ts";
-import { type GrantOptions, grantStep, historyStep, limitStep, moveStep } from "./administration.ts";
+} from "../../protocol/governance/party-file.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
+import { firstIssue } from "../../protocol/membership/cluster.ts";
+import type { Address, Change } from "../../protocol/membership/reconfiguration.ts";
+import { moveFault } from "../../protocol/ordering/move.ts";
+import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { type Joiner, type KeyName, partySteps, type StepContext, standardSteps } from "../review/standard-steps.ts";
 import { type JointChange, jointStep } from "./joint-steps.ts";
-import { type Joiner, type KeyName, partySteps, type StepContext, standardSteps } from "./review/standard-steps.ts";
 
 /** A party that joins. */
 export interface JoiningParty {
@@ -30,17 +33,26 @@ export interface JoiningParty {
   readonly clients?: "own" | "all" | "none" | undefined;
 }
 
+/** The rights of a client. An empty prefix matches every key. */
+export interface GrantedRights {
+  /** The client's 64 bytes of public keys, as `kv id` prints them. */
+  readonly keys: Uint8Array;
+  /** The prefixes that the client may read. By default none. */
+  readonly read?: readonly Key[] | undefined;
+  /** The prefixes that the client may write. By default none. */
+  readonly write?: readonly Key[] | undefined;
+  /** When the rights expire, in milliseconds since 1970 in the cluster's time. By default never. */
+  readonly expiresMs?: number | undefined;
+}
+
 /**
- * What a proposal changes. `name` and `moveLeader` need level 6. When parties change, `threshold` defaults to the new
+ * What a proposal changes. When parties change, `threshold` defaults to the new
  * quorum if it equalled the old quorum, and is otherwise unchanged. `successor` is the party that gets the keys of the
- * one that leaves (level 8). `revoke` also revokes the clients in `others`.
+ * one that leaves. `revoke` also revokes the clients in `others`.
  */
 export type ProposedChange =
   | JointChange
-  | ({ readonly type: "grant"; readonly name?: string | undefined } & Pick<
-      GrantOptions,
-      "keys" | "read" | "write" | "expiresMs"
-    >)
+  | ({ readonly type: "grant"; readonly name?: string | undefined } & GrantedRights)
   | { readonly type: "revoke"; readonly id: string; readonly others?: readonly string[] | undefined }
   | { readonly type: "limitClients"; readonly maxClients: number }
   | { readonly type: "limitHistory"; readonly limits: HistoryLimits }
@@ -80,7 +92,7 @@ export type MembershipChange = Extract<ProposedChange, { readonly type: Change["
 export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepContext): Step[] {
   switch (change.type) {
     case "grant":
-      return standardSteps(crypto, { type: "grant", body: grantStep(change).body, name: change.name }, context);
+      return standardSteps(crypto, { type: "grant", body: grantBody(change), name: change.name }, context);
     case "write":
     case "compact":
     case "rule":
@@ -92,7 +104,7 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
     case "limitHistory":
       return [historyStep(change.limits)];
     case "moveLeader":
-      return [moveStep(change.replica)];
+      return [moveStep(change.replica, context.view)];
     case "addParty":
       return partySteps(crypto, context, { ...change, leaves: null, joins: joinerOf(crypto, context, change.party) });
     case "replaceParty":
@@ -118,6 +130,33 @@ function joinerOf(crypto: Crypto, context: StepContext, { file, clients }: Joini
     member: () => joiningMember(party, context.view),
     administrator: party.admin.signKey,
     client: clientIdOf(crypto, party.client),
-    grant: context.clients.open || clients === "none" ? null : partyGrant(party, clients),
+    grant: context.isOpen || clients === "none" ? null : partyGrant(party, clients),
   };
+}
+
+/** @throws QuorateError INVALID_ARGUMENT, REFUSED */
+function moveStep(replica: number, view: View): Step {
+  if (!Number.isInteger(replica) || replica < 0 || replica >= 2 ** 32)
+    throw new QuorateError("INVALID_ARGUMENT", `${replica} is not a replica id; kv status lists them`);
+  const fault = moveFault(view, replica);
+  if (fault !== null) throw new QuorateError("REFUSED", fault);
+  return encodeStep("move", replica);
+}
+
+export function limitStep(maxClients: number): Step {
+  if (!Number.isInteger(maxClients) || maxClients < 1 || maxClients > CLIENTS_MAX) {
+    throw new QuorateError("INVALID_ARGUMENT", `the client limit must be from 1 to ${CLIENTS_MAX}`);
+  }
+  return encodeStep("limit", maxClients);
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+export function historyStep({ seconds, changes, bytes }: HistoryLimits): Step {
+  const limits = { seconds, changes, bytes };
+  for (const [name, { min, max }] of Object.entries(HISTORY_LIMITS)) {
+    const limit = limits[name as keyof HistoryLimits];
+    if (Number.isInteger(limit) && limit >= min && limit <= max) continue;
+    throw new QuorateError("INVALID_ARGUMENT", `${name} must be an integer from ${min} to ${max}, not ${limit}`);
+  }
+  return encodeStep("history", limits);
 }

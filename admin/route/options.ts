@@ -1,21 +1,28 @@
 /** The options of `Governance`'s methods and the fields of its changes, so that any other is refused. */
-import { CALL, checkOptions, invalidCall, type Known } from "../client/base/options.ts";
-import { refuseStars } from "../client/base/stars.ts";
+import { CALL, checkOptions, invalidCall, type Known } from "../../client/base/options.ts";
+import { refuseStars } from "../../client/base/stars.ts";
 import type {
   ApproveOptions,
   FinishOptions,
   ImportOptions,
   PostOptions,
   ProposeOptions,
-} from "./ballots/proposal-info.ts";
-import type { LogOptions } from "./reads/reads.ts";
+} from "../ballots/proposal-info.ts";
+import type { LogOptions } from "../reads/reads.ts";
 import type { ProposedChange } from "./steps.ts";
 
-export const FINISH: Known<FinishOptions> = { ...CALL, waitMs: true, onProgress: true, beforeViewChange: true };
+export const FINISH: Known<FinishOptions> = {
+  ...CALL,
+  waitMs: true,
+  onProgress: true,
+  force: true,
+  without: true,
+  onFindings: true, shown: true,
+};
 const POST: Known<PostOptions> = { ...FINISH, finish: true };
-export const APPROVE: Known<ApproveOptions> = { ...POST, force: true, confirm: true };
-export const PROPOSE: Known<ProposeOptions> = { ...APPROVE, note: true, validMs: true, dropOldClients: true };
-export const IMPORT: Known<ImportOptions> = { ...POST, name: true };
+export const APPROVE: Known<ApproveOptions> = { ...POST, confirm: true };
+export const PROPOSE: Known<ProposeOptions> = { ...APPROVE, note: true, validMs: true };
+export const IMPORT: Known<ImportOptions> = { ...APPROVE, name: true };
 export const LOG: Known<LogOptions> = { ...CALL, limit: true, before: true };
 
 const CHANGES: { readonly [C in ProposedChange as C["type"]]: Known<Omit<C, "type">> } = {

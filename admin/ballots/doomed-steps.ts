@@ -1,0 +1,102 @@
+/**
+ * Finds the waiting steps that the cluster would refuse for a reason that no approval changes (protocol section 11), so
+ * that nobody is asked to sign them.
+ */
+
+import { timeText } from "../../client/base/text.ts";
+import type { Session, WaitOptions } from "../../client/session/session.ts";
+import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { partyOf } from "../../protocol/governance/names.ts";
+import { splitGrant } from "../../protocol/governance/party-access.ts";
+import { PROPOSAL_AHEAD_MS_MAX, type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
+import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
+import { bars, removalIn } from "../../protocol/governance/record.ts";
+import type { Statement } from "../../protocol/ordering/administration.ts";
+import { decodeGrant } from "../../protocol/ordering/grants.ts";
+import { rangeText } from "../../protocol/store/refusal-text.ts";
+import type { Comparison } from "../../protocol/store/store-commands.ts";
+import type { GovernanceReads } from "../reads/reads.ts";
+import { accessChangeOf } from "../review/access.ts";
+import { rangeOf } from "../review/after-steps.ts";
+import { quotedKey } from "../review/effects/phrases.ts";
+import { idOf, jointWriteIn, listOutdated } from "../review/present.ts";
+import { voided } from "./progress.ts";
+import type { StepInfo } from "./proposal-info.ts";
+
+interface Sources {
+  readonly crypto: Crypto;
+  readonly reads: GovernanceReads;
+  readonly session: Pick<Session, "clusterMs">;
+}
+
+/** Why the cluster would refuse the statement, or null. */
+type Judge = (statement: Statement) => string | null;
+
+/** Returns a function that marks such steps of the proposal at an index as void; null if there are none. */
+export async function readDoom(
+  sources: Sources,
+  { proposals, steps }: { readonly proposals: readonly Proposal[]; readonly steps: readonly (readonly StepInfo[])[] },
+  wait: WaitOptions,
+): Promise<((infos: readonly StepInfo[], index: number) => StepInfo[]) | null> {
+  const all = proposals.map(statementsOf);
+  const waiting = all
+    .flatMap((own, index) => own.filter((_, at) => steps[index]?.[at]?.state === "waiting"))
+    .filter(({ notAfterMs }) => notAfterMs >= sources.session.clusterMs);
+  const [ofWrite, ofGrant] = await Promise.all([
+    judgeWrites(sources, waiting, wait),
+    judgeGrants(sources, waiting, wait),
+  ]);
+  const reasons = new Map(waiting.map((statement) => [statement, ofWrite(statement) ?? ofGrant(statement)]));
+  if ([...reasons.values()].every((reason) => reason === null)) return null;
+  return (infos, index) =>
+    infos.map((info, at) => {
+      const reason = reasons.get(all[index]?.[at] as Statement);
+      return reason && info.state === "waiting" ? voided(reason) : info;
+    });
+}
+
+function conditionsIn(statement: Statement): readonly Comparison[] {
+  const write = jointWriteIn(statement);
+  return write?.type === "txn" ? write.conditions : [];
+}
+
+async function judgeWrites({ reads }: Sources, statements: readonly Statement[], wait: WaitOptions): Promise<Judge> {
+  const compared = statements.flatMap(conditionsIn).map(rangeOf);
+  const ranges = [...new Map(compared.map((range) => [idOf(range), range])).values()].slice(0, PRESENT_KEYS_MAX);
+  if (ranges.length === 0) return () => null;
+  const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
+  const page = await reads.present({ ranges: asked, clients: [] }, wait);
+  const found = new Map(ranges.map((range, at) => [idOf(range), page.ranges[at]]));
+  return (statement) => {
+    const [outdated] = listOutdated(conditionsIn(statement), { of: (range) => found.get(idOf(range)) });
+    return outdated ? `it is outdated by a later change of ${rangeText(outdated, quotedKey)}` : null;
+  };
+}
+
+async function judgeGrants(
+  { crypto, reads, session }: Sources,
+  statements: readonly Statement[],
+  wait: WaitOptions,
+): Promise<Judge> {
+  const numbers = statements.flatMap(({ type, number }) => (type === "grant" ? number : []));
+  if (numbers.length === 0) return () => null;
+  const ageMs = session.clusterMs - Math.min(...numbers) / 1_000 + PROPOSAL_AHEAD_MS_MAX;
+  const { entries } = await reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMs);
+  const removals = entries.flatMap((entry) => removalIn(entry) ?? []);
+  const names = removals.length > 0 ? await reads.names(wait) : new Map<string, string>();
+  return (statement) => {
+    const grant = accessChangeOf(crypto, statement);
+    if (grant?.type !== "grant") return null;
+    const { expiresMs } = decodeGrant(splitGrant(statement.body).grant);
+    if (expiresMs !== 0 && expiresMs <= session.clusterMs) return `its rights expired at ${timeText(expiresMs)}`;
+    const isBarred = (party: string): boolean =>
+      bars(
+        removals.find((each) => each.party === party),
+        latin1(fromHex(grant.key)),
+        statement.number,
+      );
+    const party = [grant.name, names.get(grant.key)].flatMap((name) => (name ? partyOf(name) : [])).find(isBarred);
+    return party ? `it is dated before a removal or replacement of ${party}` : null;
+  };
+}

@@ -1,0 +1,174 @@
+/** The part of the route on which signatures travel as ballots that the replicas keep (protocol section 11). */
+
+import { timeText } from "../../client/base/text.ts";
+import type { WaitOptions } from "../../client/session/session.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
+import { shownName } from "../../protocol/governance/names.ts";
+import { isOpen } from "../ballots/progress.ts";
+import { approvalBy, castIn, listMisnamedKeys, readProposalFile, requireSeat } from "../ballots/proposal-file.ts";
+import type { FinishOptions, ProposalInfo } from "../ballots/proposal-info.ts";
+import { Survey } from "../ballots/survey.ts";
+import { idPrefix, type Tally } from "../ballots/tally.ts";
+import { NAMES_DIFFER } from "../review/finding.ts";
+import { closed } from "./finish.ts";
+import type { ChangeSource, Route, SignOptions, SurveyedDraft } from "./route.ts";
+
+export interface BallotOptions extends SignOptions {
+  readonly timeoutMs: number;
+  /** Called when the proposal has enough approvals, before its steps are sent. */
+  readonly onApproved?: ((info: ProposalInfo) => void) | undefined;
+}
+
+/** Finds a proposal by the first digits of its id. @throws QuorateError INVALID_ARGUMENT */
+export async function findProposal(
+  { parts }: Route,
+  id: string,
+  wait: WaitOptions,
+): Promise<{ survey: Survey; tally: Tally }> {
+  const prefix = idPrefix(id);
+  const survey = await Survey.take(parts, wait);
+  return { survey, tally: survey.find(prefix) };
+}
+
+export async function propose(route: Route, change: ChangeSource, options: BallotOptions): Promise<ProposalInfo> {
+  requireSeats(route);
+  const decides = route.voters.length >= route.view.administratorThreshold;
+  return await approveDraft(route, await route.build(change, options), options, { decides, own: [] });
+}
+
+export async function approve(route: Route, id: string, options: BallotOptions): Promise<ProposalInfo> {
+  const { survey, tally } = await findProposal(route, id, options);
+  requireSeats(route);
+  if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
+  requireOpen(survey, tally);
+  const own = route.voters.flatMap((key) => approvalBy(tally.approvals, key) ?? []);
+  if (own.length === route.voters.length) return await post(route, hex(tally.id), own, options);
+  return await approveDraft(route, await route.review(survey, tally.proposal, options), options, {
+    decides: false,
+    own,
+  });
+}
+
+export async function reject(route: Route, id: string, wait: WaitOptions): Promise<ProposalInfo> {
+  const { survey, tally } = await findProposal(route, id, wait);
+  requireSeats(route);
+  requireOpen(survey, tally);
+  if (route.voters.some((key) => approvalBy(tally.approvals, key))) {
+    const message = "you have approved this proposal, and an approval cannot be withdrawn; ask the others to reject it";
+    throw new QuorateError("REFUSED", message, { reason: "APPROVED" });
+  }
+  const subject = { id: tally.id, notAfterMs: tally.proposal.notAfterMs };
+  const ballots = await cast(route, wait, (by) => castRejection(route.parts.crypto, subject, by));
+  return await post(route, hex(tally.id), ballots, { ...wait, finish: false });
+}
+
+/** Offline signers could not see the present state, so their ballots are posted only after the online review. */
+export async function importFile(
+  route: Route,
+  file: { bytes: Uint8Array; name: string },
+  options: BallotOptions,
+): Promise<ProposalInfo> {
+  const { crypto } = route.parts;
+  const survey = await Survey.take(route.parts, options);
+  const read = readProposalFile(crypto, file.bytes, { name: file.name, chain: route.session.chain });
+  const { id, ballots, proposal } = read;
+  if (proposal.notAfterMs < route.session.clusterMs)
+    throw closed({ state: "expired", reason: `it expired at ${timeText(proposal.notAfterMs)}` });
+  // Its steps may then have changed the names themselves, and further approvals decide nothing. A step that is done
+  // does not show this, because the proposer can include a statement that was executed earlier.
+  const known = survey.tallies.filter((tally) => hex(tally.id) === id).map((tally) => survey.infoOf(tally));
+  if (!known.some(({ state, approvals, needed }) => state === "done" || approvals.length >= needed)) {
+    const draft = await route.review(survey, proposal, options);
+    const { names } = survey;
+    const keys = listMisnamedKeys(crypto, read, { view: route.view, names }).map((key) =>
+      shownName(names.get(key), key),
+    );
+    const text = `the file has other names than the cluster for ${keys.join(", ")}, so its signers may have been misled`;
+    const risks = [...(keys.length > 0 ? [{ code: NAMES_DIFFER, text }] : []), ...draft.review.risks];
+    await route.consent({ ...draft, review: { ...draft.review, risks } }, options, { decides: false });
+    return await post(route, id, ballots, { ...options, shown: risks }, { carried: true });
+  }
+  return await post(route, id, ballots, options, { carried: true });
+}
+
+export async function finishTally(
+  route: Route,
+  { survey, tally }: { survey: Survey; tally: Tally },
+  options: FinishOptions & WaitOptions,
+): Promise<ProposalInfo> {
+  if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
+  requireOpen(survey, tally);
+  const steps = await route.finish(
+    route.parts.tallies.approved(tally),
+    { survey, states: survey.stepsOf(tally) },
+    options,
+  );
+  const changesView = tally.proposal.steps.some(({ type }) => type === "reconfigure");
+  // Reread the proposals to copy the ballots to new members. This fails if our key was removed.
+  const after = changesView ? await Survey.take(route.parts, options).catch(() => survey) : survey;
+  return after.infoOf(tally, { steps });
+}
+
+async function approveDraft(
+  route: Route,
+  draft: SurveyedDraft,
+  options: BallotOptions,
+  { decides, own }: { readonly decides: boolean; readonly own: readonly Ballot[] },
+): Promise<ProposalInfo> {
+  await route.consent(draft, options, { decides });
+  const ballots = await cast(route, options, (by) => castApproval(route.parts.crypto, draft.proposal, by), own);
+  return await post(route, draft.review.id, ballots, { ...options, shown: draft.review.risks }, { seen: draft.survey });
+}
+
+/** Returns the ballots of all voters or of none, because a signer can be declined. */
+async function cast(
+  route: Route,
+  { signal }: WaitOptions,
+  ballotOf: (by: Caster) => Ballot,
+  given: readonly Ballot[] = [],
+): Promise<Ballot[]> {
+  const ballots = [...given];
+  for (const administrator of route.voters.filter((key) => !approvalBy(given, key))) {
+    const voting = { administrator, nowMs: route.session.clusterMs, signal };
+    ballots.push(await castIn(route.parts.crypto, route.view, voting, ballotOf));
+  }
+  return ballots;
+}
+
+/** Posts ballots and then rereads them, so that of two concurrent approvers at least one sees both approvals. */
+async function post(
+  route: Route,
+  id: string,
+  ballots: readonly Ballot[],
+  options: BallotOptions,
+  { carried = false, seen }: { carried?: boolean; seen?: Survey | null } = {},
+): Promise<ProposalInfo> {
+  const { timeoutMs, signal, finish = true } = options;
+  try {
+    await route.parts.box.post(ballots, { timeoutMs, signal }, { carried });
+    const { survey, tally } = await findProposal(route, id, { timeoutMs, signal });
+    survey.present = seen?.present;
+    survey.absence = seen?.absence ?? [];
+    const info = survey.infoOf(tally);
+    if (!finish || !isOpen(info) || info.approvals.length < info.needed) return info;
+    options.onApproved?.(info);
+    return await finishTally(route, { survey, tally }, options);
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error;
+    // The ballots may have been stored despite the error, so the proposer needs the id.
+    throw new QuorateError(error.code, error.message, { ...error.detail, proposal: id }, error);
+  }
+}
+
+/** @throws QuorateError NOT_ADMINISTRATOR */
+function requireSeats({ view, voters }: Route): void {
+  for (const key of voters) requireSeat(view, key);
+}
+
+/** @throws QuorateError REFUSED */
+function requireOpen(survey: Survey, tally: Tally): void {
+  const state = survey.stateOf(tally);
+  if (!isOpen(state)) throw closed(state);
+}

@@ -1,0 +1,65 @@
+/** Connects the route's callbacks to the terminal: the review, the prompt, and the progress of the steps. */
+
+import { isRisk } from "../../admin/review/finding.ts";
+import { findingLines } from "../../admin/review/review.ts";
+import type { Draft } from "../../admin/route/draft.ts";
+import type { SignOptions } from "../../admin/route/route.ts";
+import { ask } from "../terminal/ask.ts";
+import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
+import { waitingLines } from "../terminal/progress.ts";
+import type { Command } from "./connection.ts";
+import { warningsText } from "./text.ts";
+
+export interface Words {
+  /** What the user sees before the prompt. */
+  readonly screen: (draft: Draft) => string;
+  /** Whether the user must confirm; always by default. */
+  readonly asks?: (draft: Draft) => boolean;
+  readonly question?: string;
+  /** The advice without a terminal. */
+  readonly otherwise?: (draft: Draft) => string;
+}
+
+export function findingsText({ review }: Draft): string {
+  return findingLines({ ...review, risks: [], refusals: [] })
+    .map((line) => `${line}\n`)
+    .join("");
+}
+
+export async function withDialogue<T>(
+  { io, options }: Command,
+  { screen, asks = () => true, question, otherwise }: Words,
+  run: (options: SignOptions) => Promise<T>,
+): Promise<T> {
+  const { force, without, note, validFor: validMs, wait: waitMs } = options;
+  const lines = waitingLines(io);
+  let shown: Draft | undefined;
+  return await run({
+    ...{ force, without, note, validMs, waitMs },
+    show(draft) {
+      lines.erase();
+      shown = draft;
+      writeReport(io, "stderr", screen(draft));
+    },
+    async confirm() {
+      if (shown && !options.yes && asks(shown)) await ask(io, [], { question, otherwise: otherwise?.(shown) });
+    },
+    onProgress: ({ text, detail }) => lines.say(text, detail),
+    onFindings(findings) {
+      const seen = [...(shown?.review.warnings ?? []), ...(shown?.review.risks ?? [])].map(({ text }) => text);
+      lines.erase();
+      writeErr(
+        io,
+        warningsText(findings.filter((finding) => !seen.includes(finding.text) && (force || !isRisk(finding)))),
+      );
+    },
+  }).finally(lines.erase);
+}
+
+export async function printDryRun(
+  { io, format }: Command,
+  { text, json }: { text: string; json: object },
+): Promise<void> {
+  if (format === "json") await writeOut(io, `${JSON.stringify(json)}\n`);
+  else writeReport(io, "stdout", text);
+}

@@ -1,0 +1,122 @@
+// Tier: slow-unit
+/** What the steps of a void proposal can do, and when a proposal is void (protocol section 11). */
+import { expect, it } from "vitest";
+import { readPresent } from "../../../admin/reads/read-present.ts";
+import { partySteps } from "../../../admin/review/standard-steps.ts";
+import { jointStep } from "../../../admin/route/joint-steps.ts";
+import { op } from "../../../client/index.ts";
+import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
+import { partyGrant } from "../../../protocol/governance/party-file.ts";
+import { statementsOf } from "../../../protocol/governance/proposal.ts";
+import type { Statement } from "../../../protocol/ordering/administration.ts";
+import { rangeOfKey } from "../../../protocol/store/key-ranges.ts";
+import { crypto } from "../protocol/view-fixture.ts";
+import { GRANT, NamedParties, REMOVAL, THREE } from "./named-cluster.ts";
+
+const orders = <T>(items: readonly T[]): T[][] =>
+  items.length === 0
+    ? [[]]
+    : items.flatMap((item, at) => orders(items.toSpliced(at, 1)).map((rest) => [item, ...rest]));
+
+/** A removal of dave, and a later proposal in which dave replaces himself. */
+async function rivals(level: number) {
+  const parties = new NamedParties(level);
+  const removal = await parties.propose(REMOVAL);
+  const client = newIdentity(crypto);
+  const member = parties.keys.newMember(4);
+  const joins = {
+    name: "dave",
+    member: () => member,
+    administrator: newIdentity(crypto).signKey,
+    client: clientIdOf(crypto, client),
+    grant: partyGrant({ name: "dave", client }, "own"),
+  };
+  const context = { view: parties.view, level, names: await parties.client().reads.names(), isOpen: false };
+  const renewal = statementsOf(parties.proposal(partySteps(crypto, context, { leaves: "dave", joins })));
+  const clients = async () =>
+    (await parties.client().reads.clients()).clients.filter(({ state }) => state === "granted");
+  return { parties, removal: statementsOf(removal), renewal, clients };
+}
+
+async function clientsAfter(level: number, order: readonly number[]): Promise<number> {
+  const { parties, removal, renewal, clients } = await rivals(level);
+  const steps = [...removal, ...renewal.filter(({ type }) => type === "revoke" || type === "grant")];
+  expect(steps.map(({ type }) => type)).toEqual(["revoke", "reconfigure", "revoke", "grant"]);
+  for (const at of order) {
+    parties.nowMs += 1_000;
+    parties.send(steps[at] as Statement, THREE);
+    parties.restart();
+  }
+  return (await clients()).length;
+}
+
+it("in no order do the steps of a void replacement leave a removed party a client", async () => {
+  for (const order of orders([0, 1, 2, 3])) expect(await clientsAfter(12, order), order.join()).toBe(0);
+});
+
+it("at level 11, they still do, because its logs must replay", async () => {
+  expect(await clientsAfter(11, [0, 1, 2, 3])).toBe(1);
+});
+
+it("a grant that was proposed after an early REVOKE does not outlive the removal, but a later one works", async () => {
+  const { parties, removal, clients } = await rivals(12);
+  const [revoke, leave] = removal as [Statement, Statement];
+  parties.send(revoke, THREE);
+  parties.nowMs += 1_000;
+  const [grant] = statementsOf(parties.proposal({ ...GRANT, keys: publicKeysBytes(newIdentity(crypto)) }));
+  parties.nowMs += 1_000;
+  parties.send(leave, THREE);
+  expect(parties.send(grant as Statement, THREE)).toBe("refused");
+  parties.change(GRANT);
+  expect(await clients()).toHaveLength(1);
+});
+
+it("a party that replaces itself keeps its new client", async () => {
+  const { parties, renewal, clients } = await rivals(12);
+  parties.joining.add(4);
+  const { number, notAfterMs } = renewal[0] as Statement;
+  await parties.finish(await parties.approved(parties.proposal(renewal, { number, notAfterMs }), THREE));
+  expect(await clients()).toHaveLength(1);
+});
+
+it("a party that only loses its administrator key keeps its clients", async () => {
+  const parties = new NamedParties();
+  parties.change({ type: "administrators", keys: THREE.map((at) => parties.administrator(at).signKey) });
+  expect((await parties.client().reads.clients()).clients).toMatchObject([{ state: "granted" }]);
+});
+
+it.each([
+  ["written", op.put("flag", "2")],
+  ["deleted", op.delete("flag")],
+])("a joint write is void as soon as its key is %s, and the write that did it is done", async (_, operation) => {
+  const parties = new NamedParties();
+  parties.change({ type: "write", do: [op.put("flag", "0")] });
+  const guarded = async (each: typeof operation) => {
+    const change = { type: "write", do: [each] } as const;
+    const present = await readPresent(
+      parties.client(),
+      { steps: [jointStep(change)], level: 12, names: new Map() },
+      {},
+    );
+    expect(present?.of(rangeOfKey("flag"))?.modRevision).toBeGreaterThan(0);
+    return await parties.approved(parties.proposal([jointStep(change, present, 12)]), [0]);
+  };
+  const [first, second] = [await guarded(operation), await guarded(op.put("flag", "1"))];
+  expect((await parties.list()).map(({ state }) => state)).toEqual(["pending", "pending"]);
+  await parties.finish(await parties.approved(first, [1, 2]));
+  expect((await parties.list()).map(({ state }) => state)).toEqual(["done", "void"]);
+  expect(await parties.info(second)).toMatchObject({
+    reason: expect.stringContaining('"flag"'),
+    review: { warnings: [] },
+  });
+});
+
+it("a pending grant is void as soon as its party is removed, or its rights have expired", async () => {
+  const parties = new NamedParties();
+  const grant = (fields: object) =>
+    parties.approved(parties.proposal({ ...GRANT, keys: publicKeysBytes(newIdentity(crypto)), ...fields }), [0]);
+  for (const fields of [{}, { name: "bob", expiresMs: parties.nowMs + 500 }, { name: "bob" }]) await grant(fields);
+  parties.nowMs += 1_000;
+  await parties.finish(await parties.propose(REMOVAL));
+  expect((await parties.list()).map(({ state }) => state)).toEqual(["void", "void", "pending", "done"]);
+});
