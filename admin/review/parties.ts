@@ -104,10 +104,8 @@ export function lostTolerance({ view: before }: NamedView, { view }: NamedView):
 
 /** Warns of replica and administrator keys that would newly lack a name. */
 export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
-  // A single owner who has named no key needs no names.
-  const hasParties =
-    before.view.administratorThreshold > 1 || seatKeysOf(before.view).some((key) => before.names.has(key));
-  if (before.namesUnread || !hasParties) return [];
+  // Where one administrator decides alone, names limit nobody.
+  if (before.namesUnread || before.view.administratorThreshold === 1) return [];
   const unnamed = ({ view, names }: NamedView): string[] =>
     seatsOf(view)
       .filter(({ key }) => !names.has(key))

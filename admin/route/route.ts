@@ -99,7 +99,8 @@ export class Route {
     const requests = new MemberRequests({ ...options, cluster, clock });
     // Calls that finish after `close` must not reconnect.
     const members: FinishParts["members"] = {
-      ask: async (member, request) => (this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(member, request)),
+      ask: async (member, request) =>
+        this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(session.foundAt(member), request),
     };
     const known = (): KnownAddresses => session.known;
     const nowMs = (): number => session.clusterMs;

@@ -3,7 +3,7 @@
  * each command. Each is settled exactly once: by a quorum, the timeout, the caller's signal or `close()`.
  */
 
-import type { Digest } from "../../protocol/base/bytes.ts";
+import { type Digest, sameBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -173,6 +173,12 @@ export class Session {
 
   get known(): KnownAddresses {
     return this.#views.known;
+  }
+
+  /** The only member serves at an earlier address while its new one fails, so its connection knows best. */
+  foundAt(member: Member): Member {
+    const [only, ...others] = this.#replicas.connections;
+    return only?.ready && others.length === 0 && sameBytes(only.member.signKey, member.signKey) ? only.dialled : member;
   }
 
   /** The cluster's time, in milliseconds since 1970: the local clock, unless the replicas report that it is wrong. */

@@ -58,7 +58,8 @@ test("every route keeps its exit codes, prompts and JSON for every kind of chang
     "a revocation": () =>
       done(`client grant --keys ${keys} --read a --admin-key ${alice} ${bob}`).then(() => `client revoke ${client}`),
     "a move of the leader": () => "leader move 0",
-    "a name": () => `name set 0=alice/r${++count}`,
+    "a client's name": () => `name set ${client}=bob/app${++count}`,
+    "a seat's name": () => `name set 0=alice/r${++count}`,
     "a joint write": () => `put joint ${++count}`,
     "an address": async () => `view set-address 0 --admin-port ${await adminPort()}`,
     administrators: async () => `view set-administrators ${alice} ${bob} ${await third()} --name alice bob erin`,

@@ -24,7 +24,7 @@ function serve(holder: KeyHolder): Program {
 }
 
 async function holderWithCluster(): Promise<KeyHolder> {
-  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 7 });
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 11 });
   const holder = await new KeyHolder().useAgent();
   holder.env.KV_CLUSTER = cluster.clusterPath;
   return holder;
@@ -74,7 +74,7 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
       await bob.kv(`put a ${"x".repeat(60_000)} --propose`);
       expect(await bob.try("client limit 9")).toMatchObject({ ...failure("add --propose", 4), asked: 0 });
       const quorum = `${KEY} ${bob.at("q/admin.pub")} ${carol.at("q/admin.pub")}`;
-      expect(await dave.try(`party remove dave ${quorum}`)).toMatchObject(failure("revokes the client key in use"));
+      expect(await dave.try(`party remove dave --force ${quorum}`)).toMatchObject(failure("revokes the client key in use"));
 
       const erin = await agent();
       made.push(await erin.json(`${init("erin", port + 40)} ${KEY} --join --cluster ${bob.env.KV_CLUSTER}`));
@@ -115,7 +115,7 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
     const { keys } = await holder.json("client-key ~/app.key");
     const { signKey } = await holder.json("admin-key ~/second.key");
     for (const [line, asked] of [
-      ["view upgrade --to 9", 3],
+      ["view upgrade --to 12", 2],
       [`client grant --keys ${keys} --read a --name alice/app`, 3],
       ["name set 0=alice ~/quorate-admin.pub=alice", 2],
       [`view set-administrators ~/quorate-admin.pub ${signKey} --name alice bob`, 3],
