@@ -1,6 +1,6 @@
 /**
  * The `/status` document (docs/reference/status-and-metrics.md). Replicas write a `StatusDocument`. Clients read it as
- * a `ReportedStatus`, which is bounded because a replica may lie, and tolerates the fields that older releases lack.
+ * a `ReportedStatus`, which is bounded because a replica may lie.
  */
 import { z } from "zod";
 import { ADMINISTRATORS_MAX, KEY_BYTES_MAX, REPLICAS_MAX } from "./base/limits.ts";
@@ -31,7 +31,7 @@ export const EXPIRY_WARNING_MS = 7 * 24 * 60 * 60 * 1000;
 export const EXPIRING_SHOWN = 10;
 export const OBSERVATIONS_MAX = 256;
 
-/** The fields of `/status` that `kv` uses. Older releases leave out the optional ones. */
+/** The fields of `/status` that `kv` uses. */
 const statusSchema = z.object({
   replica: count,
   version: z.string().max(64).optional(),
@@ -69,8 +69,8 @@ const statusSchema = z.object({
     .max(REPLICAS_MAX)
     .optional(),
   /** The level in force, and the newest level that the replica knows. */
-  level: count.optional(),
-  levelNewest: count.optional(),
+  level: count,
+  levelNewest: count,
   /** "store" for the key-value store, else "other"; null while the replica is not running. */
   service: z.string().max(32).nullish(),
   /** Null below level 2. */
@@ -274,7 +274,7 @@ export interface PeerStatus {
   readonly abstainingUntil: number | null;
   /** Bytes queued for sending to the peer. */
   readonly queuedBytes: number;
-  /** The median round-trip time of the link in the last 20 s; null without a link, or if its release cannot measure. */
+  /** The median round-trip time of the link in the last 20 s; null without a link. */
   readonly roundTripMs?: number | null;
   /** The minimum round-trip time in the last minute, which is barely affected by load. */
   readonly leastRoundTripMs?: number | null;

@@ -11,12 +11,13 @@ import { partyOf } from "../../protocol/governance/names.ts";
 import { splitGrant } from "../../protocol/governance/party-access.ts";
 import { PROPOSAL_AHEAD_MS_MAX, type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
-import { bars, removalIn } from "../../protocol/governance/record.ts";
+import { anyBars, removalIn } from "../../protocol/governance/record.ts";
 import type { Statement } from "../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
 import type { Comparison } from "../../protocol/store/store-commands.ts";
 import type { GovernanceReads } from "../reads/reads.ts";
+import { removalsIn } from "../reads/removals.ts";
 import { accessChangeOf } from "../review/access.ts";
 import { rangeOf } from "../review/after-steps.ts";
 import { quotedKey } from "../review/effects/phrases.ts";
@@ -27,7 +28,7 @@ import type { StepInfo } from "./proposal-info.ts";
 interface Sources {
   readonly crypto: Crypto;
   readonly reads: GovernanceReads;
-  readonly session: Pick<Session, "clusterMs">;
+  readonly session: Pick<Session, "chain" | "clusterMs">;
 }
 
 /** Why the cluster would refuse the statement, or null. */
@@ -36,7 +37,11 @@ type Judge = (statement: Statement) => string | null;
 /** Returns a function that marks such steps of the proposal at an index as void; null if there are none. */
 export async function readDoom(
   sources: Sources,
-  { proposals, steps }: { readonly proposals: readonly Proposal[]; readonly steps: readonly (readonly StepInfo[])[] },
+  {
+    proposals,
+    steps,
+    level,
+  }: { proposals: readonly Proposal[]; steps: readonly (readonly StepInfo[])[]; level: number },
   wait: WaitOptions,
 ): Promise<((infos: readonly StepInfo[], index: number) => StepInfo[]) | null> {
   const all = proposals.map(statementsOf);
@@ -45,7 +50,7 @@ export async function readDoom(
     .filter(({ notAfterMs }) => notAfterMs >= sources.session.clusterMs);
   const [ofWrite, ofGrant] = await Promise.all([
     judgeWrites(sources, waiting, wait),
-    judgeGrants(sources, waiting, wait),
+    judgeGrants(sources, { statements: waiting, level }, wait),
   ]);
   const reasons = new Map(waiting.map((statement) => [statement, ofWrite(statement) ?? ofGrant(statement)]));
   if ([...reasons.values()].every((reason) => reason === null)) return null;
@@ -76,26 +81,21 @@ async function judgeWrites({ reads }: Sources, statements: readonly Statement[],
 
 async function judgeGrants(
   { crypto, reads, session }: Sources,
-  statements: readonly Statement[],
+  { statements, level }: { statements: readonly Statement[]; level: number },
   wait: WaitOptions,
 ): Promise<Judge> {
   const numbers = statements.flatMap(({ type, number }) => (type === "grant" ? number : []));
   if (numbers.length === 0) return () => null;
   const ageMs = session.clusterMs - Math.min(...numbers) / 1_000 + PROPOSAL_AHEAD_MS_MAX;
   const { entries } = await reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMs);
-  const removals = entries.flatMap((entry) => removalIn(entry) ?? []);
-  const names = removals.length > 0 ? await reads.names(wait) : new Map<string, string>();
+  const names = entries.some(removalIn) ? await reads.names(wait) : new Map<string, string>();
+  const removals = removalsIn(entries, { chain: session.chain, names, level });
   return (statement) => {
     const grant = accessChangeOf(crypto, statement);
     if (grant?.type !== "grant") return null;
     const { expiresMs } = decodeGrant(splitGrant(statement.body).grant);
     if (expiresMs !== 0 && expiresMs <= session.clusterMs) return `its rights expired at ${timeText(expiresMs)}`;
-    const isBarred = (party: string): boolean =>
-      bars(
-        removals.find((each) => each.party === party),
-        latin1(fromHex(grant.key)),
-        statement.number,
-      );
+    const isBarred = (party: string): boolean => anyBars(removals, party, latin1(fromHex(grant.key)), statement.number);
     const party = [grant.name, names.get(grant.key)].flatMap((name) => (name ? partyOf(name) : [])).find(isBarred);
     return party ? `it is dated before a removal or replacement of ${party}` : null;
   };

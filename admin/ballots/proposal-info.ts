@@ -71,7 +71,7 @@ export interface FinishOptions extends CallOptions {
   readonly force?: boolean | undefined;
   /** For a change of the level: at most f stopped replicas, which will be restarted with the new release. */
   readonly without?: readonly number[] | undefined;
-  /** @internal The risks of the review, if this call has had one. */
+  /** @internal The risks of the review. Only `finish` has none, and its `force` accepts any stop. */
   readonly shown?: readonly Finding[] | undefined;
   /** @internal Receives the findings about absent members just before each step that they concern. */
   readonly onFindings?: ((findings: readonly Finding[]) => void) | undefined;

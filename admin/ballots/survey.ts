@@ -41,7 +41,7 @@ export async function progressOf(
 ): Promise<Progress> {
   const first = await outcomesOf(sources, proposals, wait);
   const limited = { ...wait, timeoutMs: Math.min(wait.timeoutMs, READ_TIMEOUT_MS) };
-  const doom = await readDoom(sources, { proposals, steps: first.steps }, limited).catch(asUnknown);
+  const doom = await readDoom(sources, { proposals, ...first }, limited).catch(asUnknown);
   if (doom === null) return first;
   // A step that was executed meanwhile has outdated its own conditions.
   const progress = await outcomesOf(sources, proposals, wait);

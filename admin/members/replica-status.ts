@@ -1,7 +1,6 @@
 /** Reads what replicas report about themselves. Only a report's format is checked; its content is unverified. */
 
 import { credibleMaximum } from "../../client/requests/quorum.ts";
-import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { reachableOf, type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
@@ -9,14 +8,6 @@ import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
 import { NOT_RUNNING } from "./admin-port.ts";
 import { askMember, type MemberAddress, type MemberBytes, type MemberGet } from "./member-ports.ts";
 import type { Asker } from "./network.ts";
-
-/** Releases without levels report none, and count as level 0. */
-export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL }: ReportedStatus): {
-  readonly level: number;
-  readonly newest: number;
-} {
-  return { level, newest: levelNewest };
-}
 
 /**
  * The highest level that a weak quorum reports. Null if fewer than n-f answer, because the rest may know a higher one.

@@ -7,8 +7,6 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX, type Step } from "../../protocol/governance/proposal.ts";
-import { removalIn } from "../../protocol/governance/record.ts";
-import { HOLDERS_MAX } from "../../protocol/governance/usage-read.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
@@ -29,6 +27,7 @@ import {
 } from "../review/present.ts";
 import { type AbsenceSources, STATUS, statusIn } from "./absence.ts";
 import type { GovernanceReads } from "./reads.ts";
+import { removalsIn } from "./removals.ts";
 import { median } from "./settling.ts";
 
 /** No proposal that can still be approved is dated before an older removal. */
@@ -60,8 +59,7 @@ export async function readPresent(
   if (!steps.some(concernsAccess) && !steps.some(concernsHistory)) return undefined;
   const { crypto, reads } = sources;
   const access = await reads.access(wait, names);
-  const { state } = access;
-  const moving = state ? rangesOfOwners(transitionOf(crypto, state, steps)) : [];
+  const moving = rangesOfOwners(transitionOf(crypto, access.state, steps));
   const written = rangesIn(steps.flatMap(operationsIn));
   // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
   const ranges = [...new Map([...written, ...moving].map((range) => [idOf(range), range])).values()];
@@ -93,7 +91,7 @@ export async function readPresent(
     usage,
     history,
     maxClients,
-    removals: log?.entries.flatMap((entry) => removalIn(entry) ?? []),
+    removals: log && removalsIn(log.entries, { chain: sources.known().chain, names, level }),
     retentionSetMs: log?.entries.find(
       ({ statement, result }) => statement.type === "history" && result.type === "executed",
     )?.timestampMs,
@@ -118,10 +116,8 @@ export async function readUsage(
   clients: readonly string[],
   wait: CallOptions,
 ): Promise<ClusterUsage> {
-  const asked = [...new Set(clients)];
-  const page = await sources.reads.usage({ clients: asked.slice(0, HOLDERS_MAX).map(fromHex) }, wait);
-  const isExact = asked.length <= HOLDERS_MAX;
-  return { ...page, quotas: new Map(page.quotas.map(({ party, bytes }) => [party, bytes])), isExact };
+  const page = await sources.reads.usage({ clients: [...new Set(clients)].map(fromHex) }, wait);
+  return { ...page, quotas: new Map(page.quotas.map(({ party, bytes }) => [party, bytes])) };
 }
 
 /** Null if fewer than a quorum report it. */

@@ -90,7 +90,6 @@ export function keysIn({ writers, changingKeys }: PresentRange): number {
   return changingKeys ?? writers.reduce((sum, { keys }) => sum + keys, 0);
 }
 
-/** `state` is null if the replicas are too old to report it. */
 export interface Access extends ClientList {
-  readonly state: AccessState | null;
+  readonly state: AccessState;
 }

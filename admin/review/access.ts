@@ -12,7 +12,7 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
-import { bars, type Removal, subjectOf } from "../../protocol/governance/record.ts";
+import { anyBars, type Removal, subjectOf } from "../../protocol/governance/record.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import type { Finding } from "./finding.ts";
 import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
@@ -73,10 +73,9 @@ export function revokingNames(crypto: Crypto, { number, steps, before, present }
     const { key, name } = change;
     if (!present?.clients.some(({ id, state }) => id === key && state !== "revoked")) return [];
     // The party's REVOKE already shows the loss of its present clients.
-    const lists = [partyOfKey(before.names, key) === partyOf(name) ? [] : own, present.removals];
-    const removals = lists.map((list) => list?.find(({ party }) => party === partyOf(name)));
+    const removals = [...(partyOfKey(before.names, key) === partyOf(name) ? [] : own), ...(present.removals ?? [])];
     const text = `${shownName(before.names.get(key), key)} loses: all rights, with any clients that it added, because step ${at + 1} is dated before a removal or replacement of ${partyOf(name)}`;
-    return removals.some((removal) => bars(removal, latin1(fromHex(key)), number + at)) ? [text] : [];
+    return anyBars(removals, partyOf(name), latin1(fromHex(key)), number + at) ? [text] : [];
   });
 }
 
@@ -89,7 +88,9 @@ export function accessWarnings(
   const changes = changesIn(steps);
   const [revoked, granted] = [revokedParties(changes), grantedParties(changes, before)];
   const staying = partiesIn(after);
-  const unrevoked = partiesIn(before).filter((party) => !staying.includes(party) && !revoked.includes(party));
+  const hasClients = (party: string): boolean =>
+    present?.clients.some(({ id, state }) => state !== "revoked" && partyOfKey(before.names, id) === party) ?? true;
+  const unrevoked = partiesIn(before).filter((party) => ![...staying, ...revoked].includes(party) && hasClients(party));
   // A removal bars every grant that is dated before its execution, unless the grant's proposal exempts its client.
   const outlivesRemoval = ({ number }: Proposal, theirs: readonly AccessChange[], party: string): boolean =>
     number > nowMs * 1_000 || ((level ?? 0) < SINCE.departures && revokedParties(theirs).includes(party));

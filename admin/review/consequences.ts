@@ -19,8 +19,6 @@ import type { Finding } from "./finding.ts";
 export interface ClusterUsage extends Omit<UsagePage, "quotas"> {
   /** The quotas in force, by party or `*`. */
   readonly quotas: ReadonlyMap<string, number>;
-  /** False if the replicas report only each party's totals, or too many clients were asked for. */
-  readonly isExact: boolean;
 }
 
 /** The state before or after a step. In an open cluster, where quotas do not count, `quotas` must be empty. */
@@ -149,7 +147,7 @@ export function usageEffects(usage: ClusterUsage, before: Stage, after: Stage): 
 
 /** Warns of each party that the step leaves above its quota, or that cannot rewrite all that it inherits. */
 export function quotaWarnings(usage: ClusterUsage, before: Stage, after: Stage): Finding[] {
-  const known = changedAccounts(usage, before, after).flatMap(([, will]): Finding[] => {
+  return changedAccounts(usage, before, after).flatMap(([, will]): Finding[] => {
     const { party, used, quota, inherited } = will;
     const isCharged = after.level < SINCE.freeInheritance;
     if (quota === null || used + (isCharged ? 0 : inherited) <= quota) return [];
@@ -164,20 +162,5 @@ export function quotaWarnings(usage: ClusterUsage, before: Stage, after: Stage):
         : "";
     const text = `${party} will use ${accountText(will, after)}, so it can add no data and take no lock until it deletes ${formatBytes(used - quota)} or gets ${higher}${stuck}`;
     return [{ code: "ABOVE_QUOTA", text }];
-  });
-  return [...known, ...unknownUsageWarnings(usage, before, after)];
-}
-
-/** Older replicas do not say which part of a party's usage is that of a party that was removed earlier. */
-function unknownUsageWarnings(usage: ClusterUsage, before: Stage, after: Stage): Finding[] {
-  if (usage.isExact) return [];
-  const removed = [...before.successors.keys(), ...after.successors.keys()].filter(
-    (party) => !before.parties.includes(party),
-  );
-  return [...new Set(removed)].flatMap((party) => {
-    const heir = ownerNamed(after, party);
-    if (heir === null || heir === ownerNamed(before, party) || quotaOfParty(after.quotas, heir) === null) return [];
-    const text = `these replicas cannot tell how much of the data of ${party} will count towards the quota of ${heir}; above it, ${heir} can add no data, and the history of all parties may be cut to 5 minutes`;
-    return [{ code: "USAGE_UNKNOWN", text }];
   });
 }

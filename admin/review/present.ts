@@ -154,8 +154,7 @@ function judgeGuard(condition: Comparison, present: Present | null | undefined):
     if (isUnread) return "unchecked";
     if (found.modRevision === 0) return "sound";
     // The proposal can wait for the key's deletion and undo it, unless the replicas count the key as absent.
-    const isExempt =
-      target === "modRevision" && relation === "=" && (present?.state?.level ?? 0) >= SINCE.unvetoedRules;
+    const isExempt = target === "modRevision" && relation === "=" && (present?.state.level ?? 0) >= SINCE.unvetoedRules;
     return isExempt && found.changingKeys === undefined && isInertPolicyKey(range, found) ? "sound" : "weak";
   }
   // A write keeps `createRevision`, and `version` starts again after a deletion.

@@ -9,7 +9,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
-import { bars } from "../../protocol/governance/record.ts";
+import { anyBars } from "../../protocol/governance/record.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import { accessChangeOf } from "./access.ts";
 import type { AccessState } from "./access-state.ts";
@@ -56,13 +56,7 @@ function judgeGrant(
   if (expiresMs !== 0 && expiresMs <= nowMs) return `will be refused: the rights expired at ${timeText(expiresMs)}`;
   const removed = [name, state.names.get(key)]
     .flatMap((each) => (each ? partyOf(each) : []))
-    .find((party) =>
-      bars(
-        present.removals?.find((each) => each.party === party),
-        latin1(fromHex(key)),
-        number,
-      ),
-    );
+    .find((party) => anyBars(present.removals ?? [], party, latin1(fromHex(key)), number));
   if (removed) return `will be refused: it is dated before a removal or replacement of ${removed}; propose it again`;
   const own = state.clients.get(key)?.state;
   if (own !== undefined && own !== "revoked") return null;

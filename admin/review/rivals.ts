@@ -95,7 +95,7 @@ function outlivingKeys(other: PendingProposal, view: View): Finding[] {
 }
 
 export function withheldText(which: string, { notAfterMs, named }: { notAfterMs: number; named: string }): string {
-  return `a withheld approval can complete ${which} until ${timeText(notAfterMs)}, unless another change of the view is made first; until then keep ${named}, because a seat whose key or replica is lost counts as faulty; at the newest level, a replica that has been stopped for ${READY_OUTLIVES_MS / 60_000} minutes can no longer join`;
+  return `a withheld approval can complete ${which} until ${timeText(notAfterMs)}, unless another change of the view is made first; until then keep ${named}, because a seat whose key or replica is lost counts as faulty; at the newest level, a replica that has been stopped for ${READY_OUTLIVES_MS / 60_000} minutes, and that kv view show does not list then, can no longer join`;
 }
 
 /** The steps that consume a statement number: all but invitations and membership changes. */

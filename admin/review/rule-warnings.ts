@@ -57,7 +57,7 @@ export function leaseWarnings(
     const rule = ruleSetBy(operation);
     const found = rule && present?.of(rangeOfPrefix(rule.prefix));
     if (!rule || !(found?.leased || found?.more)) return [];
-    if (present?.state?.rules.some(({ prefix, kind }) => prefix === rule.prefix && kind === rule.kind)) return [];
+    if (present?.state.rules.some(({ prefix, kind }) => prefix === rule.prefix && kind === rule.kind)) return [];
     const text = leasedKeysText({ ...found, kind: rule.kind });
     return [`the rule covers the keys under ${quotedKey(rule.prefix)}, and ${text}`];
   });

@@ -44,7 +44,6 @@ export async function approve(route: Route, id: string, options: BallotOptions):
   if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
   requireOpen(survey, tally);
   const own = route.voters.flatMap((key) => approvalBy(tally.approvals, key) ?? []);
-  if (own.length === route.voters.length) return await post(route, hex(tally.id), own, options);
   return await approveDraft(route, await route.review(survey, tally.proposal, options), options, {
     decides: false,
     own,
@@ -76,21 +75,19 @@ export async function importFile(
   const { id, ballots, proposal } = read;
   if (proposal.notAfterMs < route.session.clusterMs)
     throw closed({ state: "expired", reason: `it expired at ${timeText(proposal.notAfterMs)}` });
-  // Its steps may then have changed the names themselves, and further approvals decide nothing. A step that is done
-  // does not show this, because the proposer can include a statement that was executed earlier.
   const known = survey.tallies.filter((tally) => hex(tally.id) === id).map((tally) => survey.infoOf(tally));
-  if (!known.some(({ state, approvals, needed }) => state === "done" || approvals.length >= needed)) {
-    const draft = await route.review(survey, proposal, options);
-    const { names } = survey;
-    const keys = listMisnamedKeys(crypto, read, { view: route.view, names }).map((key) =>
-      shownName(names.get(key), key),
-    );
-    const text = `the file has other names than the cluster for ${keys.join(", ")}, so its signers may have been misled`;
-    const risks = [...(keys.length > 0 ? [{ code: NAMES_DIFFER, text }] : []), ...draft.review.risks];
-    await route.consent({ ...draft, review: { ...draft.review, risks } }, options, { decides: false });
-    return await post(route, id, ballots, { ...options, shown: risks }, { carried: true });
-  }
-  return await post(route, id, ballots, options, { carried: true });
+  if (known[0]?.state === "done") return known[0];
+  const draft = await route.review(survey, proposal, options);
+  const { names } = survey;
+  // The steps of an approved proposal may have changed the names themselves, and further approvals decide nothing. A
+  // step that is done does not show this, because the proposer can include a statement that was executed earlier.
+  const isApproved = known.some(({ approvals, needed }) => approvals.length >= needed);
+  const misnamed = isApproved ? [] : listMisnamedKeys(crypto, read, { view: route.view, names });
+  const keys = misnamed.map((key) => shownName(names.get(key), key));
+  const text = `the file has other names than the cluster for ${keys.join(", ")}, so its signers may have been misled`;
+  const risks = [...(keys.length > 0 ? [{ code: NAMES_DIFFER, text }] : []), ...draft.review.risks];
+  await route.consent({ ...draft, review: { ...draft.review, risks } }, options, { decides: false });
+  return await post(route, id, ballots, { ...options, shown: risks }, { carried: true });
 }
 
 export async function finishTally(

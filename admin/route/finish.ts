@@ -95,7 +95,7 @@ export class Finisher {
    */
   async run(): Promise<readonly StepInfo[]> {
     for (;;) {
-      const index = firstOf(this.#approved.proposal, this.#steps, "waiting");
+      const index = this.#next();
       try {
         if (this.#isDone()) return this.#steps;
         await this.#carryOut(index);
@@ -107,6 +107,15 @@ export class Finisher {
         throw new QuorateError(error.code, error.message, detail, error);
       }
     }
+  }
+
+  /** Nobody can finish a change without ballots later, so a new seat's name is given first. */
+  #next(): number {
+    const types = this.#statements.map(({ type }) => type);
+    const isSeat =
+      this.#approved.id === null && types.every((type) => ["invite", "reconfigure", "name"].includes(type));
+    const name = types.findIndex((type, at) => type === "name" && this.#steps[at]?.state === "waiting");
+    return isSeat && name >= 0 ? name : firstOf(this.#approved.proposal, this.#steps, "waiting");
   }
 
   get #view(): View {

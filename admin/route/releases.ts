@@ -29,7 +29,7 @@ export async function requireEverybody(
   const statuses = await Promise.all(asked.map(statusOf));
   const idsOf = (wanted: (status: ReportedStatus | null) => boolean): ReplicaId[] =>
     asked.filter((_, at) => wanted(statuses[at] ?? null)).map(({ id }) => id);
-  const old = idsOf((status) => status !== null && (status.levelNewest ?? 0) < level);
+  const old = idsOf((status) => status !== null && status.levelNewest < level);
   if (old.length > 0) {
     const named = old.length === 1 ? `replica ${old[0]} runs` : `replicas ${old.join(", ")} run`;
     const message = `${named} a release that does not support level ${level}; install the new one there first`;
@@ -44,7 +44,7 @@ export async function requireEverybody(
 
 /** @throws QuorateError LEVEL_UNKNOWN if the joiner's release could not execute batches at the level in force */
 export function requireLevelOf(joiner: ReportedStatus | null, level: number): void {
-  const newest = joiner ? (joiner.levelNewest ?? 0) : level;
+  const newest = joiner?.levelNewest ?? level;
   if (newest >= level) return;
   const knows = `replica ${joiner?.replica} runs a release that supports levels up to ${newest}`;
   const message = `${knows}, and this cluster is at level ${level}; install the release of the other replicas there`;

@@ -162,13 +162,13 @@ export class Route {
    */
   async build(
     source: ChangeSource,
-    options: ProposeOptions & WaitOptions,
+    options: ApplyOptions & WaitOptions,
     { brief = false } = {},
   ): Promise<SurveyedDraft> {
     const { crypto } = this.parts;
     // With a threshold of 1, no proposal is pending. A signer would have to sign the question for the number too.
     const isAlone = brief && this.view.administratorThreshold === 1 && this.voters.every(isIdentity);
-    if (isAlone && typeof source !== "function" && isRoutine(source)) {
+    if (isAlone && typeof source !== "function" && isRoutine(source) && source.type !== "moveLeader") {
       checkChange(source);
       const highest = await readHighest(this.session, { crypto, keys: this.voters }, options);
       const { chain, clusterMs: nowMs } = this.session;
@@ -185,6 +185,8 @@ export class Route {
     const compares = steps[0]?.type === "apply" && !("compare" in change && change.compare === false);
     await survey.look(steps, options, { required: compares, brief: brief && isRoutine(change) });
     if (compares) steps = stepsOf(crypto, change, { ...context, present: survey.present });
+    // Its low number only detects a later change. The setting that it was derived from is the present one.
+    if (options.rereads && survey.present) survey.present = { ...survey.present, retentionSetMs: undefined };
     const proposal = proposalOf(steps, { nowMs: this.session.clusterMs, highest: survey.highest }, options);
     return this.#draftOf(
       survey,
@@ -233,10 +235,8 @@ export class Route {
       await this.consent(draft, options, { decides: true });
       // Dated now, because the user may have taken long to confirm.
       const times = { nowMs: this.session.clusterMs, highest: draft.highest };
-      const dated = proposalOf(draft.proposal.steps, times, {
-        validMs: options.validMs ?? this.#validMs(draft, options),
-      });
-      const proposal = options.rereads ? { ...dated, number: draft.highest + 1 } : dated;
+      const validMs = options.validMs ?? this.#validMs(draft, options);
+      const proposal = proposalOf(draft.proposal.steps, times, { validMs, rereads: options.rereads });
       const signed = await signSteps(this.parts.crypto, { ...draft, proposal }, { ...options, keys: this.voters });
       try {
         const { leader } = this.session;

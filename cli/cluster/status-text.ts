@@ -2,7 +2,7 @@
 
 import { explain, type Verdict } from "../../admin/members/judge.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../admin/members/measurements.ts";
-import { levelInForce, levelsIn, type StatusAnswer } from "../../admin/members/replica-status.ts";
+import { levelInForce, type StatusAnswer } from "../../admin/members/replica-status.ts";
 import { isVoting } from "../../admin/members/serving.ts";
 import { SPLIT_TEXT, showsSplit } from "../../admin/members/split.ts";
 import { SHORT_ID_DIGITS } from "../../admin/review/rivals.ts";
@@ -199,7 +199,7 @@ function toleranceLines(cluster: ClusterStatus): string[] {
  */
 function levelLines(cluster: ClusterStatus): string[] {
   const level = levelOf(cluster);
-  const supported = Math.min(...cluster.replicas.map(({ status }) => (status ? levelsIn(status).newest : 0)));
+  const supported = Math.min(...cluster.replicas.map(({ status }) => status?.levelNewest ?? 0));
   if (level === null || supported <= level || countVoting(cluster) < cluster.quorum) return [];
   const command = `kv view upgrade${supported < LEVEL_NEWEST ? ` --to ${supported}` : ""}${cluster.needsProposals ? " --propose" : ""}`;
   const where = supported > LEVEL_NEWEST ? ", after updating this program" : "";
@@ -209,7 +209,7 @@ function levelLines(cluster: ClusterStatus): string[] {
 }
 
 function levelOf(cluster: ClusterStatus): number | null {
-  const said = cluster.replicas.flatMap(({ status }) => (status ? [levelsIn(status).level] : []));
+  const said = cluster.replicas.flatMap(({ status }) => status?.level ?? []);
   return levelInForce(cluster, said);
 }
 
@@ -442,9 +442,8 @@ export function statusJson(cluster: ClusterStatus): string {
     const who = { replica, name, signKey };
     if (!status) return { ...who, reachable: false, state: problem };
     const { view, regency, leader, onProbation, decided, executed, revision, historyDigest } = status;
-    const { recovery, alarms, checkpoints, log, disk, history, watches, mirrored } = status;
+    const { recovery, alarms, checkpoints, log, disk, history, watches, mirrored, level, levelNewest } = status;
     const lag = lagOf(cluster, status);
-    const { level, newest: levelNewest } = levelsIn(status);
     const where = { view, regency, leader, onProbation, decided, executed, revision, lag, level, levelNewest };
     const roundTrips = trips.flatMap(({ from, to, milliseconds }) => (from === replica ? [{ to, milliseconds }] : []));
     const more = { roundTrips, recovery, alarms, checkpoints, log, disk, history, watches, mirrored };

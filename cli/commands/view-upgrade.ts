@@ -19,7 +19,7 @@ import { forceOption, PROPOSED_JSON, type ProposeOptions, withoutOption, withPro
 import { submitChange } from "../proposal/submit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
-import { levelsOf } from "../view/levels.ts";
+import { levelsAmong, statusesOf } from "../view/levels.ts";
 
 interface UpgradeOptions extends ProposeOptions {
   readonly to?: number;
@@ -63,7 +63,7 @@ export function upgradeCommand(io: Io): Command {
       await followViews(globals, io, cluster);
       const view = reachedView(await knownAddresses(cluster));
       const timeoutMs = globals.timeout ?? DEFAULT_TIMEOUT_MS;
-      const levels = await levelsOf(network, view, timeoutMs);
+      const levels = levelsAmong(view, await statusesOf(network, view, timeoutMs));
       const before = levels.inForce ?? FOUNDING_LEVEL;
       const { to = LEVEL_NEWEST } = options;
       const json = {

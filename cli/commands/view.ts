@@ -105,7 +105,7 @@ function showCommand(io: Io): Command {
     });
 }
 
-/** The no-op only serves to learn the current view, so a refusal is fine. */
+/** The no-op serves to learn the current view, and to end a withheld change of it, so a refusal is fine. */
 function unlessRefused(error: unknown): void {
   const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
   if (!refused) throw error;

@@ -20,7 +20,6 @@ import { foundingUpgradesText, UPGRADES_FILE } from "../../server/process/foundi
 import { SNAPSHOT_FILE } from "../../server/snapshot/file.ts";
 import { writeDirectory } from "./new-directory.ts";
 
-export const DEFAULT_BASE_PORT = 7_000;
 const PORT_MAX = 65_535;
 const PORTS_PER_REPLICA = 10;
 

@@ -3,11 +3,12 @@
 import { isRisk } from "../../admin/review/finding.ts";
 import { findingLines } from "../../admin/review/review.ts";
 import type { Draft } from "../../admin/route/draft.ts";
-import type { SignOptions } from "../../admin/route/route.ts";
+import { requireReleases } from "../../admin/route/finish.ts";
+import type { ChangeSource, SignOptions } from "../../admin/route/route.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
-import type { Command } from "./connection.ts";
+import { type Command, reading } from "./connection.ts";
 import { warningsText } from "./text.ts";
 
 export interface Words {
@@ -20,8 +21,9 @@ export interface Words {
   readonly otherwise?: (draft: Draft) => string;
 }
 
-export function findingsText({ review }: Draft): string {
-  return findingLines({ ...review, risks: [], refusals: [] })
+/** A refusal names its own reasons. */
+export function findingsText({ options }: Command, { review }: Draft): string {
+  return findingLines({ ...review, risks: options.force ? review.risks : [], refusals: [] })
     .map((line) => `${line}\n`)
     .join("");
 }
@@ -54,6 +56,16 @@ export async function withDialogue<T>(
       );
     },
   }).finally(lines.erase);
+}
+
+/** The review of `--dry-run`, which needs no administrator's key. */
+export function previewDraft(command: Command, change: ChangeSource): Promise<Draft> {
+  const { note, validFor: validMs, without } = command.options;
+  return reading(command, command.options, async ({ route }) => {
+    const draft = await route.call({}, (wait) => route.build(change, { ...wait, note, validMs }));
+    await requireReleases(route.parts, draft.review.raisesLevelTo, { without });
+    return draft;
+  });
 }
 
 export async function printDryRun(

@@ -58,7 +58,7 @@ export async function signProposalFile(command: Command, path: string, bytes: Ui
   const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
   const lines = [
     `${outputName(path)} has ${signatures} of ${needed} approvals`,
-    `take it to a machine that can reach the cluster, and run: kv proposal import ${shellPath(outputName(path))}`,
+    `take it to a machine that can reach the cluster, and run: kv proposal import ${shellPath(outputName(path))}${options.force ? " --force" : ""}`,
   ];
   const json = JSON.stringify({ file: path, signatures, needed, id: file.id });
   await writeVerbatim(io, linesText(format === "json" ? [json] : lines));

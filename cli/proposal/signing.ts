@@ -12,7 +12,6 @@ import {
   routineDraft,
   signSteps,
 } from "../../admin/route/draft.ts";
-import { requireReleases } from "../../admin/route/finish.ts";
 import { checkChange } from "../../admin/route/options.ts";
 import type { Applied, ChangeSource, Route } from "../../admin/route/route.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
@@ -23,7 +22,7 @@ import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { SIGN_ONLY_VALID_MS, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { type Command, governed } from "./connection.ts";
-import { findingsText, printDryRun, type Words, withDialogue } from "./dialogue.ts";
+import { findingsText, previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { type Outcome, ownCommand, printResult, screenText } from "./text.ts";
 
 /** What differs between the commands. Only `change` applies to a proposal. */
@@ -52,7 +51,17 @@ export async function signChange(command: Command, submission: Submission): Prom
   const { change, rereads, manner, preview, outcome } = submission;
   const { adminKey, dryRun, signOnly, validFor: validMs = SIGN_ONLY_VALID_MS } = command.options;
   const fullScreen = (draft: Draft): string => (preview?.(draft).text ?? "") + reviewText(command, draft, false);
-  const words: Words = { screen: manner === "quiet" ? findingsText : fullScreen, asks: () => manner === "confirmed" };
+  const words: Words = {
+    screen: manner === "quiet" ? (draft) => findingsText(command, draft) : fullScreen,
+    asks: () => manner === "confirmed",
+  };
+  if (dryRun) {
+    const draft = await previewDraft(command, change);
+    return await printDryRun(command, {
+      text: fullScreen(draft),
+      json: preview?.(draft).json ?? stepsJson(draft, false),
+    });
+  }
   const keys = await administratorsOf(command, adminKey);
   const chain = await knownChain(command.cluster);
   if (
@@ -70,14 +79,6 @@ export async function signChange(command: Command, submission: Submission): Prom
   await governed(command, { keys, signs: true }, ({ route }) =>
     withDialogue(command, words, (given) =>
       route.call(given, async (options) => {
-        if (dryRun) {
-          const draft = await route.build(change, options);
-          await requireReleases(route.parts, draft.review.raisesLevelTo, options);
-          return await printDryRun(command, {
-            text: fullScreen(draft),
-            json: preview?.(draft).json ?? stepsJson(draft, false),
-          });
-        }
         if (signOnly !== undefined) {
           const draft = await route.build(change, { ...options, validMs }, { brief: true });
           return await writeSteps(command, signOnly, draft.view, await route.sign(draft, options));

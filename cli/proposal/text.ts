@@ -97,7 +97,7 @@ export function nextLines(invocation: Invocation, info: ProposalInfo): string[] 
   const force = review.risks.length > 0 ? " --force" : "";
   return [
     `by ${timeText(review.notAfterMs)}, ${who}: kv proposal approve ${id}${force}`,
-    `with an offline key: kv proposal export ${id} FILE, then kv sign FILE${force}, then kv proposal import FILE`,
+    `with an offline key: kv proposal export ${id} FILE, then kv sign FILE${force}, then kv proposal import FILE${force}`,
     ...withheldLines(info),
   ];
 }

@@ -2,7 +2,6 @@
 
 import { readProposalFile } from "../../admin/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../admin/ballots/proposal-info.ts";
-import { NAMES_DIFFER } from "../../admin/review/finding.ts";
 import {
   approve,
   type BallotOptions,
@@ -12,7 +11,6 @@ import {
   propose,
 } from "../../admin/route/ballot-route.ts";
 import type { Draft } from "../../admin/route/draft.ts";
-import { requireReleases } from "../../admin/route/finish.ts";
 import type { ChangeSource, Route } from "../../admin/route/route.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -22,7 +20,7 @@ import { usageError } from "../terminal/exit.ts";
 import { writeErr } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { type Command, governed, reading } from "./connection.ts";
-import { printDryRun, type Words, withDialogue } from "./dialogue.ts";
+import { previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { signedFileBytes } from "./file.ts";
 import { ownCommand, printStanding, screenText, shortId } from "./text.ts";
 
@@ -60,6 +58,10 @@ const RESUMABLE = ["OWN_REVOCATION", "STOPS_CLUSTER", "STRANDS_CLUSTER"];
 
 /** Without a terminal, confirmation is needed only for a serious change that takes effect at once. */
 export async function proposeChange(command: Command, change: ChangeSource): Promise<void> {
+  if (command.options.dryRun) {
+    const { review } = await previewDraft(command, change);
+    return await printDryRun(command, { text: screenText(command, review), json: { review } });
+  }
   const keys = await administratorsOf(command, command.options.adminKey);
   const words: Words = {
     screen: ({ review }) => screenText(command, review),
@@ -69,13 +71,9 @@ export async function proposeChange(command: Command, change: ChangeSource): Pro
         steps.some(({ type }) => type === "reconfigure" || type === "upgrade")),
     question: "propose and approve this?",
   };
-  await governed(command, { keys }, async ({ route }) => {
-    if (!command.options.dryRun) return await vote(command, route, words, (options) => propose(route, change, options));
-    const { note, validFor: validMs, without } = command.options;
-    const draft = await route.call({}, (wait) => route.build(change, { ...wait, note, validMs }));
-    await requireReleases(route.parts, draft.review.raisesLevelTo, { without });
-    await printDryRun(command, { text: words.screen(draft), json: { review: draft.review } });
-  });
+  await governed(command, { keys }, ({ route }) =>
+    vote(command, route, words, (options) => propose(route, change, options)),
+  );
 }
 
 export async function approveProposal(command: Command, id: string): Promise<void> {
@@ -111,7 +109,7 @@ export async function importProposal(command: Command, name: string): Promise<vo
   const hasFindings = ({ review: { risks, refusals } }: Draft): boolean => risks.length + refusals.length > 0;
   const words: Words = {
     screen: (draft) => (hasFindings(draft) ? screenText(command, draft.review) : ""),
-    asks: ({ review }) => review.risks.some(({ code }) => code === NAMES_DIFFER),
+    asks: hasFindings,
     question: "submit the approvals in the file?",
     otherwise: () => "if every signer of the file agrees with this review, add --yes",
   };

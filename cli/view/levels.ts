@@ -2,7 +2,7 @@
 
 import { askingOver, askMember } from "../../admin/members/member-ports.ts";
 import type { Network } from "../../admin/members/network.ts";
-import { levelInForce, levelsIn } from "../../admin/members/replica-status.ts";
+import { levelInForce } from "../../admin/members/replica-status.ts";
 import type { FinishParts } from "../../admin/route/finish.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -19,10 +19,6 @@ export interface Levels {
   readonly newest: ReadonlyMap<ReplicaId, number>;
 }
 
-export async function levelsOf(network: Network, view: View, timeoutMs?: number): Promise<Levels> {
-  return levelsAmong(view, await statusesOf(network, view, timeoutMs));
-}
-
 /** Omits members that do not respond. */
 export async function statusesOf(network: Network, view: View, timeoutMs?: number): Promise<readonly ReportedStatus[]> {
   const asked = await Promise.all(view.members.map((member) => askStatus(network, member, timeoutMs)));
@@ -31,13 +27,10 @@ export async function statusesOf(network: Network, view: View, timeoutMs?: numbe
 }
 
 export function levelsAmong(view: View, statuses: readonly ReportedStatus[]): Levels {
-  const said = statuses.map((status) => ({ id: status.replica, ...levelsIn(status) }));
+  const said = statuses.map(({ level }) => level);
   return {
-    inForce: levelInForce(
-      view,
-      said.map(({ level }) => level),
-    ),
-    newest: new Map(said.map(({ id, newest }) => [id, newest])),
+    inForce: levelInForce(view, said),
+    newest: new Map(statuses.map((each) => [each.replica, each.levelNewest])),
   };
 }
 

@@ -3,6 +3,7 @@
  * they affect (protocol section 11). From level 6 on, statement numbers must increase only within a subject, so
  * unrelated statements do not invalidate each other. A statement is recorded once it has consumed its number.
  */
+
 import { type Digest, latin1 } from "../base/bytes.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { STATEMENT_BODY_BYTES_MAX } from "../base/limits.ts";
@@ -17,7 +18,8 @@ import {
   type SignedStatement,
   type Statement,
 } from "../ordering/administration.ts";
-import { NAMED_KEY_BYTES } from "./names.ts";
+import type { View } from "../ordering/view.ts";
+import { NAMED_KEY_BYTES, partyOf } from "./names.ts";
 import { type PartyRevocation, partyRevocationIn } from "./party-access.ts";
 
 /** When either limit is exceeded, the oldest entry is dropped. */
@@ -87,11 +89,24 @@ export interface Removal extends PartyRevocation {
 export function removalIn({ statement, result, timestampMs }: RecordEntry): Removal | null {
   const revocation = result.type === "executed" ? partyRevocationIn(statement) : null;
   if (revocation === null) return null;
-  const executed = Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
-  return { horizon: Math.max(statement.number, executed), ...revocation };
+  return { horizon: Math.max(statement.number, horizonAt(timestampMs)), ...revocation };
+}
+
+export const horizonAt = (timestampMs: number): number => Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
+
+/** The parties that lose their last administrator key between these views. */
+export function leavers(before: View, after: View, nameOf: (key: Uint8Array) => string | null | undefined): string[] {
+  const partiesOf = ({ administrators }: View): string[] =>
+    administrators.flatMap((key) => nameOf(key) ?? []).map(partyOf);
+  return [...new Set(partiesOf(before))].filter((party) => !partiesOf(after).includes(party));
 }
 
 /** Whether the removal also applies to a client that the statement with this number ties to its party. */
 export function bars(removal: Removal | undefined, client: Digest, number: number): boolean {
   return removal !== undefined && number <= removal.horizon && client !== removal.except;
+}
+
+/** Whether one of the removals of `party` bars the client. */
+export function anyBars(removals: readonly Removal[], party: string, client: Digest, number: number): boolean {
+  return removals.some((removal) => removal.party === party && bars(removal, client, number));
 }

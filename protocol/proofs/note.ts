@@ -75,7 +75,6 @@ export interface TreeNote extends NoteHeader {
 }
 
 export type Note = KeysNote | ChangesNote | TreeNote;
-export type NoteKind = Note["kind"];
 
 export function byRevisionAndKey(a: NoteEntry, b: NoteEntry): number {
   return a.modRevision - b.modRevision || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);

@@ -182,7 +182,6 @@ export type WireChange = Infer<typeof change>;
 const STAMP = { timeMs: u53, writer: bytes({ max: 32 }) };
 const stampedEntry = record({ ...ENTRY, ...STAMP });
 const stampedChange = record({ ...CHANGE, ...STAMP });
-export type StampedEntry = Infer<typeof stampedEntry>;
 export type StampedChange = Infer<typeof stampedChange>;
 
 const leaseState = record({ id: leaseId, owner: bytes({ min: 32, max: 32 }), seconds: u53, leftMs: u53 });

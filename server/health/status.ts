@@ -109,7 +109,8 @@ export class Health implements AdminRoutes {
     const { newest } = host.views.chain;
     const present = memberOf(newest, config.replica);
     const identity = present ? keys.next : keys.current;
-    if (!proven || !identity || !replica?.core.current || this.#lag > READY_LAG_MAX) return null;
+    if (!proven || !identity || !replica?.core.current || !replica.core.knowsTime || this.#lag > READY_LAG_MAX)
+      return null;
     const { signKey, boxKey } = identity;
     const member = { ...(present ?? config.member), signKey, boxKey };
     const dated = { instance: proven.instance, root: datedRoot(proven.root, replica.core.time.nowMs) };

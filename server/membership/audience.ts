@@ -79,10 +79,10 @@ export class Audience {
     if (shown) this.#say([to], shown);
   }
 
-  /** Sends to all other members. A STATUS also goes to future and former members. */
+  /** Sends to all other members. A STATUS also goes to future and former members, and a CLOCK to future ones. */
   broadcast(message: Message): void {
     this.#say(this.#otherMembers, message);
-    if (message.type !== "STATUS") return;
+    if (message.type !== "STATUS" && message.type !== "CLOCK") return;
     for (const id of this.#links()?.connected() ?? []) {
       if (!memberOf(this.#parts.cluster.view, id)) this.send(id, message);
     }

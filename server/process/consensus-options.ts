@@ -27,7 +27,6 @@ export function consensusOptions(
     farUs: FAR_US,
     clockDriftMs: CLOCK_DRIFT_MS,
     requestTimeoutMs: config.requestTimeoutMs,
-    // A program written for an earlier release builds its configuration without it.
     bandwidthMbitMin: config.bandwidthMbitMin ?? BANDWIDTH_MBIT_MIN,
     statusIntervalMs: STATUS_INTERVAL_MS,
     executionLagMax: EXECUTION_LAG_MAX,

@@ -229,6 +229,11 @@ export class Core {
     return this.#policy.agreedTime;
   }
 
+  /** Whether this replica's time is checked against enough other clocks to date a READY, or need not be yet. */
+  get knowsTime(): boolean {
+    return this.#context.level() < SINCE.freshReady || this.#context.clocks.isCompared(this.#context.nowUs);
+  }
+
   get elapsedTime(): ElapsedTime {
     return this.#policy.elapsedTime;
   }

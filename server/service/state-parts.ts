@@ -109,7 +109,7 @@ export class StateParts {
       grants: this.grants,
     });
     this.space = new SpaceReports({ crypto, level, view: () => this.membership.view });
-    const departures = new Departures({ names: this.names, record: this.record, view: () => this.membership.view });
+    const departures = new Departures({ names: this.names, record: this.record });
     this.#administered = {
       departures,
       administration: this.administration,
@@ -144,7 +144,8 @@ export class StateParts {
     const statement = this.membership.view !== before && this.level.inForce >= SINCE.departures && statementOf(request);
     if (!statement) return result;
     const change = { number: statement.number, timestampMs: batch.timestampMs };
-    for (const party of this.#administered.departures.after(before, change)) revokeParty(this.#administered, party);
+    for (const party of this.#administered.departures.after(before, this.membership.view, change))
+      revokeParty(this.#administered, party);
     return result;
   }
 }

@@ -61,7 +61,7 @@ export function effectsOf(crypto: Crypto, proposed: Proposed, remaining: readonl
   const { effects, warnings } = ofHistory
     ? historyFindings(ofHistory, present)
     : accessFindings(crypto, { ...proposed, steps: remaining });
-  const halfway = halfwayText(shape, present?.state?.successors);
+  const halfway = halfwayText(shape, present?.state.successors);
   const partial = halfway === null ? [] : [{ code: "HALFWAY", text: `if only some steps run: ${halfway}` }];
   return {
     effects: [...unknown, ...revoked, ...seatEffects(before, after), ...effects, ...partial],
@@ -81,8 +81,7 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
   const { shape, steps, present } = proposed;
   if (!steps.some(concernsAccess)) return { effects: [], warnings: [] };
   const operations = steps.flatMap(operationsIn);
-  const unread = present?.usage === null ? [USAGE_UNKNOWN] : [];
-  if (!present?.state) {
+  if (!present) {
     const text =
       "the present rights, owners and usage are unchecked, so their changes and a loss of history are not shown";
     const signed = [
@@ -91,9 +90,10 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
       ...movedUsage(crypto, proposed, null),
       ...writeEffects(operations, null),
     ];
-    return { effects: [{ code: EFFECTS_UNKNOWN, text }, ...signed], warnings: unread };
+    return { effects: [{ code: EFFECTS_UNKNOWN, text }, ...signed], warnings: [] };
   }
   const transition = transitionOf(crypto, present.state, steps);
+  const unread = present.usage === null ? [USAGE_UNKNOWN] : [];
   const usage = present.usage ? predictUsage(transition, steps, present.usage) : { effects: [], warnings: unread };
   const { gains, losses } = rightsEffects(transition, shape.type === "party" ? shape.leaves : null);
   return {

@@ -9,7 +9,6 @@ import { type AccessState, permissionsIn, successionOf } from "../access-state.t
 import { rangeOf, type Transition } from "../after-steps.ts";
 import { type ClusterUsage, historyWarnings, quotaWarnings, type Stage, usageEffects } from "../consequences.ts";
 import type { Finding } from "../finding.ts";
-import { partyOfKey } from "../parties.ts";
 import { operationsIn } from "../present.ts";
 
 type Quotas = Stage["quotas"];
@@ -29,16 +28,6 @@ function quotasAfter(before: Quotas, steps: readonly Step[]): Quotas {
 
 function stageOf(state: AccessState, quotas: Quotas): Stage {
   return { ...successionOf(state), level: state.level, names: state.names, quotas: state.open ? new Map() : quotas };
-}
-
-/** Replicas up to release 0.4.0 do not say which part of a party's usage is that of one client. */
-function unknownMoves({ before, after, renamed }: Transition, quotas: Quotas): Finding[] {
-  return renamed.flatMap((key) => {
-    const party = partyOfKey(after.names, key);
-    const moves = (before.clients.has(key) || before.names.has(key)) && party !== partyOfKey(before.names, key);
-    const text = `these replicas cannot tell how much data ${shownName(before.names.get(key), key)} brings to ${party ?? "the clients without a party"}; above the quota, no data can be added, and the history of all parties may be cut to 5 minutes`;
-    return moves && quotaOfParty(quotas, party) !== null ? [{ code: "USAGE_UNKNOWN", text }] : [];
-  });
 }
 
 /** A client that leaves its party, and may still write, leaves that party's quota too. */
@@ -61,9 +50,8 @@ export function predictUsage(
 ): Record<"effects" | "warnings", Finding[]> {
   const before = stageOf(transition.before, usage.quotas);
   const after = stageOf(transition.after, quotasAfter(usage.quotas, steps));
-  const unknown = usage.isExact ? [] : unknownMoves(transition, after.quotas);
   return {
     effects: [...liftedQuotas(transition, after.quotas), ...usageEffects(usage, before, after)],
-    warnings: [...historyWarnings(usage, before, after), ...quotaWarnings(usage, before, after), ...unknown],
+    warnings: [...historyWarnings(usage, before, after), ...quotaWarnings(usage, before, after)],
   };
 }

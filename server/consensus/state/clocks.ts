@@ -58,12 +58,22 @@ export class Clocks {
     return this.#corrected.ms;
   }
 
-  #compute(ownMs: number, nowUs: number): number {
+  /** Whether enough clocks are known to correct this one. */
+  isCompared(nowUs: number): boolean {
+    return this.#differences(0, nowUs).length >= this.#options.view.witnesses;
+  }
+
+  #differences(ownMs: number, nowUs: number): number[] {
     const differences = [0];
     for (const readings of this.#readings.values()) {
       const recent = readings.filter(({ atUs }) => nowUs - atUs <= SILENCE_US_MAX).map(({ baseMs }) => baseMs);
       if (recent.length > 0) differences.push(Math.max(...recent) - ownMs);
     }
+    return differences;
+  }
+
+  #compute(ownMs: number, nowUs: number): number {
+    const differences = this.#differences(ownMs, nowUs);
     if (differences.length < this.#options.view.witnesses) return 0;
     // The lower median, so that all members choose the same value even if half of the clocks differ.
     const median = lowerMedian(differences) ?? 0;

@@ -148,10 +148,6 @@ export class Metrics {
     });
   }
 
-  countRequest(result: string, count = 1): void {
-    this.#requests.set(result, (this.#requests.get(result) ?? 0) + count);
-  }
-
   /** Sets a total that another module has counted. */
   setRequests(result: string, total: number): void {
     this.#requests.set(result, total);

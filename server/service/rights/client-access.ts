@@ -59,7 +59,11 @@ export function executeRevoke(parts: AccessParts, statement: Statement): Adminis
   if (revocation === null) return revokeClient(parts, statement.body);
   if (parts.grants.isOpen) return administrationRefused("INVALID_ARGUMENT", OPEN_CLUSTER);
   const { party, except } = revocation;
-  revokeParty(parts, party, parts.departures.mayHaveLeft(party, statement.number) ? null : except);
+  const earlier = parts.record.removalOf(party);
+  // This REVOKE replaces the earlier one in the record, whose horizon must stay.
+  if (earlier && except !== null && parts.level.inForce >= SINCE.departures && bars(earlier, except, statement.number))
+    parts.departures.raise(party, earlier.horizon);
+  revokeParty(parts, party, parts.departures.hasLeft(party, statement.number) ? null : except);
   return { type: "executed" };
 }
 
@@ -96,5 +100,5 @@ function isBarred(
   { client, name, number }: { client: Digest; name: string | null; number: number },
 ): boolean {
   const removal = name === null ? undefined : record.removalOf(partyOf(name));
-  return removal !== undefined && (bars(removal, client, number) || departures.mayHaveLeft(removal.party, number));
+  return removal !== undefined && (bars(removal, client, number) || departures.hasLeft(removal.party, number));
 }

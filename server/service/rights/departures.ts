@@ -1,71 +1,66 @@
 /**
- * Completes the removal of a party when its last administrator key goes (protocol section 11, "Removing a party"). The
- * steps of a void proposal stay executable, and could otherwise give the party a client before or after its REVOKE.
+ * Makes the removal of a party final (protocol section 11, "Removing a party"). The steps of a void proposal stay
+ * executable, and could otherwise give the party a client before or after its REVOKE.
  *
  * Invariants, from level 12 on:
- * 1. If a party's REVOKE was executed while that change of the view was pending, the party has no client afterwards.
- * 2. No statement that was made before that change gives a revoked party a client, or exempts one.
+ * 1. If a party's REVOKE was executed while the loss of its last administrator key was pending, it has no client
+ *    afterwards.
+ * 2. No statement that was made before that loss, or before a REVOKE, gives a revoked party a client, or exempts one.
  *
- * The entry `mdeparture` has the agreed time (u53, in microseconds) at which a party last lost its last key.
+ * The entry `mdeparture` has such a time (u53, in microseconds) for each party. It grows by one name with a change of
+ * the view or a REVOKE.
  */
-import { latin1 } from "../../../protocol/base/bytes.ts";
+import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
-import { partyOf } from "../../../protocol/governance/names.ts";
 import { PROPOSAL_STEPS_MAX } from "../../../protocol/governance/proposal.ts";
+import { horizonAt, leavers } from "../../../protocol/governance/record.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import type { StatementRecord } from "../administration/record.ts";
 import { META_SPACE, type ReplicatedState } from "../state.ts";
 import type { Names } from "./names.ts";
 
 export const DEPARTURE_KEY = `${META_SPACE}departure`;
-
-interface Parts {
-  readonly names: Names;
-  readonly record: StatementRecord;
-  readonly view: () => View;
-}
+const NAME_BYTES_MAX = 64;
 
 export class Departures {
-  readonly #parts: Parts;
-  #lastUs = 0;
+  readonly #parts: { readonly names: Names; readonly record: StatementRecord };
+  readonly #horizons = new Map<string, number>();
   #dirty = false;
 
-  constructor(parts: Parts) {
+  constructor(parts: { readonly names: Names; readonly record: StatementRecord }) {
     this.#parts = parts;
   }
 
-  /**
-   * Call after the RECONFIGURE with this number has ended `before`. Returns the parties whose clients must be revoked.
-   */
-  after(before: View, { number, timestampMs }: { readonly number: number; readonly timestampMs: number }): string[] {
-    const staying = this.#partiesOf(this.#parts.view());
-    const leaving = [...new Set(this.#partiesOf(before))].filter((party) => !staying.includes(party));
-    if (leaving.length === 0) return [];
-    this.#lastUs = Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
-    this.#dirty = true;
+  /** Call after the RECONFIGURE with this number. Returns the parties whose clients must be revoked. */
+  after(before: View, view: View, change: { readonly number: number; readonly timestampMs: number }): string[] {
+    const leaving = leavers(before, view, (key) => this.#parts.names.get(latin1(key)));
+    for (const party of leaving) this.raise(party, horizonAt(change.timestampMs));
     // In a proposal that is dated ahead, the horizon is the number of the REVOKE, which precedes this step.
     const horizonOf = (party: string): number => this.#parts.record.removalOf(party)?.horizon ?? -Infinity;
-    return leaving.filter((party) => number <= horizonOf(party) + PROPOSAL_STEPS_MAX);
+    return leaving.filter((party) => change.number <= horizonOf(party) + PROPOSAL_STEPS_MAX);
   }
 
-  /** Whether the party has no administrator key, and may have lost it after the statement with this number was made. */
-  mayHaveLeft(party: string, number: number): boolean {
-    return number <= this.#lastUs && this.#lastUs > 0 && !this.#partiesOf(this.#parts.view()).includes(party);
+  raise(party: string, horizon: number): void {
+    this.#horizons.set(party, Math.max(horizon, this.#horizons.get(party) ?? 0));
+    this.#dirty = true;
+  }
+
+  /** Whether the party left after the statement with this number was made. */
+  hasLeft(party: string, number: number): boolean {
+    return number <= (this.#horizons.get(party) ?? -1);
   }
 
   /** @throws Malformed */
   load(value: Uint8Array): void {
     const reader = new Reader(value);
-    this.#lastUs = reader.u53();
-    reader.end();
+    while (reader.left > 0) this.#horizons.set(latin1(reader.bytes(NAME_BYTES_MAX)), reader.u53());
   }
 
   writeChanges(state: ReplicatedState): void {
-    if (this.#dirty) state.set(DEPARTURE_KEY, new Writer(8).u53(this.#lastUs).view());
+    if (!this.#dirty) return;
+    const writer = new Writer(256);
+    for (const [party, horizon] of this.#horizons) writer.bytes(bytesOf(party)).u53(horizon);
+    state.set(DEPARTURE_KEY, writer.finish());
     this.#dirty = false;
-  }
-
-  #partiesOf({ administrators }: View): string[] {
-    return administrators.flatMap((key) => this.#parts.names.get(latin1(key)) ?? []).map(partyOf);
   }
 }

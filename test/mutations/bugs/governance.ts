@@ -762,7 +762,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: a party that leaves is revoked again",
     foundBy: "test/unit/governance/void-proposals.test.ts",
     file: "server/service/rights/departures.ts",
-    find: "number <= horizonOf(party) + PROPOSAL_STEPS_MAX",
+    find: "change.number <= horizonOf(party) + PROPOSAL_STEPS_MAX",
     replace: "false",
   },
   {
@@ -771,7 +771,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: no earlier statement gives a party that has left a client",
     foundBy: "test/unit/governance/void-proposals.test.ts",
     file: "server/service/rights/departures.ts",
-    find: "number <= this.#lastUs &&",
-    replace: "false &&",
+    find: "number <= (this.#horizons.get(party) ?? -1)",
+    replace: "false",
   },
 ];

@@ -1,9 +1,11 @@
 /** What `kv` learns from a simulated machine. The replica's own code decides what it reports. */
+
 import type { AbsenceSources } from "../../../admin/reads/absence.ts";
 import { STILL_COMPLETABLE } from "../../../admin/review/finding.ts";
 import { reviewOf } from "../../../admin/review/review.ts";
 import { type ProposedChange, stepsOf } from "../../../admin/route/steps.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Proposal } from "../../../protocol/governance/proposal.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";
@@ -38,6 +40,8 @@ function readStatus(machine: Machine): ReportedStatus | null {
     executed: stage.replica.executedInstance,
     revision: "0",
     historyDigest: "",
+    level: stage.executor.level,
+    levelNewest: LEVEL_NEWEST,
     state: stateOf(stage),
     votes: voters.hindrance(stage) === null,
     forgotten,

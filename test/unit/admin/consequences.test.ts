@@ -2,8 +2,6 @@
 import { describe, expect, test } from "vitest";
 import { readUsage, type UsageSources } from "../../../admin/reads/read-present.ts";
 import { settleUsage } from "../../../admin/reads/settling.ts";
-import type { AccessState } from "../../../admin/review/access-state.ts";
-import { transitionOf } from "../../../admin/review/after-steps.ts";
 import {
   type ClusterUsage,
   historyWarnings,
@@ -11,17 +9,13 @@ import {
   type Stage,
   usageEffects,
 } from "../../../admin/review/consequences.ts";
-import { predictUsage } from "../../../admin/review/effects/usage.ts";
 import { formatBytes } from "../../../client/base/text.ts";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { decode, encode } from "../../../protocol/base/codec.ts";
-import { encodeStep } from "../../../protocol/governance/statements.ts";
 import { USAGE_READ } from "../../../protocol/governance/usage-read.ts";
 import { usagePage } from "../../../server/governance/usage.ts";
-import { crypto } from "../protocol/view-fixture.ts";
 import { deletePrefix, id, quota, rule, Shared, successor } from "../service/rules/fixture.ts";
 import { put, txn } from "../service/store/fixture.ts";
-import { readsOf } from "./party-reads.ts";
 
 const MIB = 2 ** 20;
 const MONTH = { seconds: 30 * 86_400, changes: 1e6, bytes: 2 ** 30 };
@@ -129,17 +123,6 @@ describe("the warning about the history", () => {
     });
     expect(lost).toBeGreaterThan(60_000);
     expect(Number(/up to (\d+)/.exec(history.join())?.[1])).toBeGreaterThanOrEqual(lost);
-  });
-
-  test("admits that an inexact usage does not show what a renamed client brings", async () => {
-    const cluster = afterChurn(8);
-    const { state } = await readsOf(cluster).reads.access();
-    const steps = [encodeStep("name", { key: bytesOf(id("dave")), name: "bob/new" })];
-    const possible = transitionOf(crypto, state as AccessState, steps);
-    const { warnings } = predictUsage(possible, steps, { ...(await usageOf(cluster)), isExact: false });
-    expect(warnings.map(({ text }) => text)).toEqual([
-      expect.stringMatching(/how much data dave .* brings to bob.*history/),
-    ]);
   });
 
   test("names a quota that keeps the history", async () => {

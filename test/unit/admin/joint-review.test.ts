@@ -10,7 +10,7 @@ import { bytesOf, fromHex, hex } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { encodeStep } from "../../../protocol/governance/statements.ts";
 import { crypto } from "../protocol/view-fixture.ts";
-import { administrators, joiningParty, names, reviewed, steps } from "./named-parties.ts";
+import { administrators, joiningParty, names, reviewed, steps, view } from "./named-parties.ts";
 
 const app = newIdentity(crypto);
 const appId = hex(clientIdOf(crypto, app));
@@ -31,7 +31,10 @@ function shown(change: ProposedChange, facts: Partial<Present> = {}): string {
   const present: Present = {
     open: false,
     clients,
-    state: null,
+    state: {
+      ...{ open: false, level: 12, view, names: known, rules: [], successors: new Map(), changing: [] },
+      clients: new Map(clients.map((each) => [each.id, { ...each, parent: null }])),
+    },
     rulePrefixes: [],
     of: () => FOUND,
     keysOf: () => 3,

@@ -66,7 +66,16 @@ export function withStatus(cluster: Shared): Answering {
   return (replica, path, answer) => {
     if (path !== "/status") return answer();
     const history = { ...cluster.kept, oldest: "1" };
-    const position = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, historyDigest: "" };
+    const position = {
+      view: 0,
+      regency: 0,
+      leader: 0,
+      decided: 0,
+      executed: 0,
+      historyDigest: "",
+      level: 12,
+      levelNewest: 12,
+    };
     const status = {
       ...position,
       replica,

@@ -18,6 +18,8 @@ const statusOf = (replica: number, fields: object = {}): ReportedStatus => ({
   replica,
   ...STATUS,
   historyDigest: DIGEST,
+  level: 12,
+  levelNewest: 12,
   ...fields,
 });
 const reporting =

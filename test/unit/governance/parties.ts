@@ -191,7 +191,15 @@ export class Parties {
   status(replica: number, levelNewest = LEVEL_NEWEST): MemberAnswer {
     const position = { view: this.view.id, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0" };
     const clients = { most: this.bench.executor.governed.maxClients };
-    const status = { replica, cluster: hex(this.view.cluster), historyDigest: "", levelNewest, clients, ...position };
+    const status = {
+      replica,
+      cluster: hex(this.view.cluster),
+      historyDigest: "",
+      level: 0,
+      levelNewest,
+      clients,
+      ...position,
+    };
     return answering(utf8(JSON.stringify(status)));
   }
 

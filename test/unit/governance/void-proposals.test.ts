@@ -1,10 +1,12 @@
 // Tier: slow-unit
 /** What the steps of a void proposal can do, and when a proposal is void (protocol section 11). */
+
 import { expect, it } from "vitest";
 import { readPresent } from "../../../admin/reads/read-present.ts";
 import { partySteps } from "../../../admin/review/standard-steps.ts";
 import { jointStep } from "../../../admin/route/joint-steps.ts";
 import { op } from "../../../client/index.ts";
+import { hex } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { partyGrant } from "../../../protocol/governance/party-file.ts";
 import { statementsOf } from "../../../protocol/governance/proposal.ts";
@@ -19,8 +21,7 @@ const orders = <T>(items: readonly T[]): T[][] =>
     : items.flatMap((item, at) => orders(items.toSpliced(at, 1)).map((rest) => [item, ...rest]));
 
 /** A removal of dave, and a later proposal in which dave replaces himself. */
-async function rivals(level: number) {
-  const parties = new NamedParties(level);
+async function rivals(level: number, parties = new NamedParties(level)) {
   const removal = await parties.propose(REMOVAL);
   const client = newIdentity(crypto);
   const member = parties.keys.newMember(4);
@@ -63,12 +64,59 @@ it("a grant that was proposed after an early REVOKE does not outlive the removal
   const [revoke, leave] = removal as [Statement, Statement];
   parties.send(revoke, THREE);
   parties.nowMs += 1_000;
-  const [grant] = statementsOf(parties.proposal({ ...GRANT, keys: publicKeysBytes(newIdentity(crypto)) }));
+  const proposal = await parties.approved(
+    parties.proposal({ ...GRANT, keys: publicKeysBytes(newIdentity(crypto)) }),
+    [0],
+  );
+  const [grant] = statementsOf(proposal);
   parties.nowMs += 1_000;
   parties.send(leave, THREE);
+  expect(await parties.info(proposal)).toMatchObject({ state: "void" });
   expect(parties.send(grant as Statement, THREE)).toBe("refused");
   parties.change(GRANT);
   expect(await clients()).toHaveLength(1);
+});
+
+function withoutDavesKey(): NamedParties {
+  const parties = new NamedParties();
+  parties.change({ type: "name", names: [{ key: hex(parties.view.members[3]?.signKey as Uint8Array), name: "dave" }] });
+  parties.change({ type: "administrators", keys: THREE.map((at) => parties.administrator(at).signKey), threshold: 2 });
+  parties.nowMs += 60_000;
+  return parties;
+}
+
+it.each([
+  ["had no administrator key", () => rivals(12, withoutDavesKey())],
+  ["was removed at level 11", () => rivals(11)],
+])("a void replacement gives no client to a party that %s", async (_, prepare) => {
+  const { parties, removal, renewal, clients } = await prepare();
+  parties.nowMs += 1_000;
+  for (const step of removal) expect(parties.send(step, THREE)).toBe("executed");
+  if (parties.bench.executor.level < 12) parties.change({ type: "upgrade", to: 12 });
+  for (const step of renewal.filter(({ type }) => type === "revoke" || type === "grant")) {
+    parties.send(step, THREE);
+    parties.restart();
+  }
+  expect(await clients()).toEqual([]);
+});
+
+it("a party without an administrator key can replace itself", async () => {
+  const { parties, renewal, clients } = await rivals(12, withoutDavesKey());
+  parties.joining.add(4);
+  const { number, notAfterMs } = renewal[0] as Statement;
+  await parties.finish(await parties.approved(parties.proposal(renewal, { number, notAfterMs }), THREE));
+  expect(await clients()).toHaveLength(1);
+});
+
+it("the departure of another party does not bar a grant", async () => {
+  const parties = new NamedParties();
+  await parties.finish(await parties.propose(REMOVAL));
+  parties.nowMs += 86_400_000;
+  const grant = await parties.approved(parties.proposal({ ...GRANT, keys: publicKeysBytes(newIdentity(crypto)) }), [0]);
+  parties.nowMs += 1_000;
+  parties.change({ type: "administrators", keys: [0, 1].map((at) => parties.administrator(at).signKey), threshold: 2 });
+  expect(await parties.info(grant)).toMatchObject({ state: "pending" });
+  expect(parties.send(statementsOf(grant)[0] as Statement, [0, 1])).toBe("executed");
 });
 
 it("a party that replaces itself keeps its new client", async () => {

@@ -46,7 +46,17 @@ const recover = (...flags: string[]) =>
 async function serveStates(states: Readonly<Record<number, string>>, view = 0, more: object = {}): Promise<void> {
   const path = folder.in("c/cluster.json");
   const file = parseClusterFile(readFileSync(path, "utf8"), path);
-  const place = { view, regency: 0, leader: 0, decided: 1, executed: 1, revision: "1", historyDigest: "" };
+  const place = {
+    view,
+    regency: 0,
+    leader: 0,
+    decided: 1,
+    executed: 1,
+    revision: "1",
+    historyDigest: "",
+    level: 12,
+    levelNewest: 12,
+  };
   for (const member of file.members) {
     const { id: replica } = member;
     const state = states[replica];

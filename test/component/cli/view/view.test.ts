@@ -83,7 +83,17 @@ async function prepared(id: number, ready: { status?: number } = {}): Promise<st
 }
 
 function becomeReady(member: Member): void {
-  const position = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0", historyDigest: "" };
+  const position = {
+    view: 0,
+    regency: 0,
+    leader: 0,
+    decided: 0,
+    executed: 0,
+    revision: "0",
+    historyDigest: "",
+    level: 12,
+    levelNewest: 12,
+  };
   statuses.set(member.adminPort, { replica: member.id, cluster: cluster.file.clusterId, ...position });
   readies.set(member.adminPort, () => {
     const { view } = cluster;
@@ -219,7 +229,17 @@ describe("membership changes with kv view", () => {
   });
 
   test("add shows the new replica's state transfer progress on a terminal only", async () => {
-    const place = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0", historyDigest: "" };
+    const place = {
+      view: 0,
+      regency: 0,
+      leader: 0,
+      decided: 0,
+      executed: 0,
+      revision: "0",
+      historyDigest: "",
+      level: 12,
+      levelNewest: 12,
+    };
     const recovery = { phase: "checkpoint", donor: 1, sources: [], instance: 9, bytes: 43, bytesTotal: 100 };
     const pace = { bytesPerSecond: 0, secondsLeft: null, startedMs: 1 };
     const file = await prepared(4, { status: 404 });

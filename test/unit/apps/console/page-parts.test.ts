@@ -144,7 +144,7 @@ test("the console's read throughput chart excludes its own reads, even with stal
       revision: "1",
       historyDigest: "",
     };
-    const status = { replica: 0, ...usual, requests: { admitted: 0, unordered } };
+    const status = { replica: 0, level: 12, levelNewest: 12, ...usual, requests: { admitted: 0, unordered } };
     return [{ replica: 0, host: "127.0.0.1", adminPort: 1, status, problem: null }];
   };
   const seen = [

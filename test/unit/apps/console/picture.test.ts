@@ -14,7 +14,11 @@ function answer(replica: number, status: Partial<ReportedStatus> | null = {}): S
   const about = { replica, host: "127.0.0.1", adminPort: 1 };
   if (!status) return { ...about, status: null, problem: "not running" };
   const usual = { cluster: "", view: 0, regency: 0, leader: 0, decided: 900, executed: 900, revision: "1234" };
-  return { ...about, status: { replica, ...usual, historyDigest: DIGEST, state: "voting", ...status }, problem: null };
+  return {
+    ...about,
+    status: { replica, level: 12, levelNewest: 12, ...usual, historyDigest: DIGEST, state: "voting", ...status },
+    problem: null,
+  };
 }
 
 function known(answers: readonly StatusAnswer[], extra: Partial<Known> = {}): Known {

@@ -175,6 +175,8 @@ describe("kv bench's monitor of cluster events", () => {
     status: {
       replica,
       cluster: "",
+      level: 12,
+      levelNewest: 12,
       view: 0,
       regency,
       leader: regency % 4,

@@ -6,7 +6,13 @@ function linesOf(...confirmations: CheckpointStatus["confirmed"][]): string[] {
   const at = { cluster: "", view: 0, regency: 0, leader: 0, decided: 9, executed: 9, revision: "0", historyDigest: "" };
   const replicas = confirmations.map((confirmed, replica) => {
     const checkpoints = { newest: null, computing: false, period: 128, confirmed };
-    return { replica, host: "", adminPort: 0, problem: null, status: { replica, checkpoints, ...at } };
+    return {
+      replica,
+      host: "",
+      adminPort: 0,
+      problem: null,
+      status: { replica, level: 12, levelNewest: 12, checkpoints, ...at },
+    };
   });
   const cluster = { mode: "bft", n: 4, f: 1, quorum: 3, rotation: 0, reachable: 4, replicas } as const;
   return statusTable(cluster, { nowMs: 31_000 }).match(/^state .*/gm) ?? [];

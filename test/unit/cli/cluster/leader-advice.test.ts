@@ -21,7 +21,7 @@ function clusterOf(
     const peers = ids.map((to) => ({ replica: to, connected: true, leastRoundTripMs: reported(replica, to) }));
     const at = { view: 0, regency: 0, leader: 0, decided: 1, executed: 1, revision: "0", historyDigest: "", level: 6 };
     const more = changed(replica);
-    const status = more && { replica, cluster: "", ...at, peers, ...more };
+    const status = more && { replica, cluster: "", levelNewest: 6, ...at, peers, ...more };
     return { replica, host: "", adminPort: 0, status, problem: null };
   });
   return { ...sizes, rotation: 0, reachable: ids.length, replicas };

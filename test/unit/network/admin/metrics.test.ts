@@ -51,9 +51,8 @@ describe("a replica's Prometheus exporter", () => {
   });
 
   test("publishes labelled counters, which a scrape does not increase", async () => {
-    metrics.countRequest("OK");
-    metrics.countRequest("OK", 4);
-    metrics.countRequest("BUSY");
+    metrics.setRequests("OK", 5);
+    metrics.setRequests("BUSY", 1);
     metrics.countFetch("batch");
     metrics.countRejected({ source: "link", from: 2, code: "LINK_MAC" });
     metrics.countRejected({ source: "link", from: 2, code: "LINK_MAC" });
