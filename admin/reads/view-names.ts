@@ -3,6 +3,7 @@
 import { systemClock } from "../../client/base/clock.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { isName } from "../../protocol/governance/names.ts";
 import { VIEW_NAMES_READ } from "../../protocol/governance/reads.ts";
 import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
@@ -27,7 +28,9 @@ export async function viewNames(
   timeoutMs = NAMES_MS,
 ): Promise<ReadonlyMap<string, string> | null> {
   const { id, quorum } = known.chain.newest;
-  const able = reports.filter(({ status }) => status && status.view === id && isVoting(status));
+  const able = reports.filter(
+    ({ status }) => status && status.view === id && status.level >= SINCE.names && isVoting(status),
+  );
   if (!network.asker || able.length < quorum) return null;
   const askOne = askingOver(network);
   const ask = async (member: Member, request: MemberRequest): Promise<MemberAnswer> => {

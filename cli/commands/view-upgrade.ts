@@ -5,21 +5,14 @@
 
 import { Command, Option } from "commander";
 import type { Draft } from "../../admin/route/draft.ts";
-import { knownAddresses } from "../../client/files/known-cluster.ts";
-import { readPublicKey } from "../../platform/public-key-file.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
-import { reachedView } from "../../protocol/membership/address-list.ts";
-import { askerFor } from "../cluster/asker.ts";
-import { followViews } from "../cluster/follow.ts";
-import { networkOf } from "../cluster/session.ts";
-import { DEFAULT_TIMEOUT_MS, helpTail } from "../input/globals.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
-import { invocationOf } from "../proposal/connection.ts";
+import { invocationOf, reading } from "../proposal/connection.ts";
 import { forceOption, PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
-import { levelsAmong, statusesOf } from "../view/levels.ts";
 
 interface UpgradeOptions extends ProposeOptions {
   readonly to?: number;
@@ -57,14 +50,9 @@ export function upgradeCommand(io: Io): Command {
     )
     .action(async (options: UpgradeOptions) => {
       const invocation = invocationOf(io, command);
-      const { globals, format, cluster } = invocation;
-      const identity = options.adminKey?.find((file) => !readPublicKey(file)) ?? globals.identity;
-      const network = await networkOf(io, await askerFor({ identity }, cluster));
-      await followViews(globals, io, cluster);
-      const view = reachedView(await knownAddresses(cluster));
-      const timeoutMs = globals.timeout ?? DEFAULT_TIMEOUT_MS;
-      const levels = levelsAmong(view, await statusesOf(network, view, timeoutMs));
-      const before = levels.inForce ?? FOUNDING_LEVEL;
+      const { level: before } = await reading(invocation, options, ({ route }) =>
+        route.call({}, (wait) => route.parts.reads.standing([], wait)),
+      );
       const { to = LEVEL_NEWEST } = options;
       const json = {
         change: "raise the level",
@@ -72,7 +60,8 @@ export function upgradeCommand(io: Io): Command {
         before: { level: before },
         after: { level: Math.max(before, to) },
       };
-      const say = (text: string): Promise<void> => writeOut(io, format === "json" ? `${JSON.stringify(json)}\n` : text);
+      const say = (text: string): Promise<void> =>
+        writeOut(io, invocation.format === "json" ? `${JSON.stringify(json)}\n` : text);
       if (before >= to) return await say(`level ${before} is already active; nothing to do\n`);
       const jsonOf = ({ review: { risks, warnings } }: Draft, applied: boolean): object => {
         const texts = [...risks, ...warnings].map(({ text }) => text);

@@ -33,7 +33,9 @@ test("a cache follows owners through a transfer, a renamed client and a new rule
       await administration.name(key, party);
   }
   const own = (prefix: string) =>
-    cluster.kv(["rule", "set", prefix, "owned", "--shared"]).then(({ code }) => expect(code).toBe(0));
+    cluster
+      .kv(["rule", "set", prefix, "owned", "--shared", "--admin-key", ...administrators])
+      .then(({ code, stderr }) => expect(code, stderr).toBe(0));
   await own("app/names/");
   const connected = async (party: string) => (await cluster.connect({ identity: keyOf(party) })).namespace("app/");
   const [alice, bob] = [await connected("alice"), await connected("bob")];

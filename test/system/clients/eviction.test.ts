@@ -10,7 +10,8 @@ const CLIENTS = 6;
 test("a cluster that admits any client serves more clients than its table of client sessions holds, also after a restart", async () => {
   const cluster = await TestCluster.start({ ...FAILOVER, ...ANY_SIZE });
   // A new cluster is at the newest level already; then this changes nothing.
-  expect((await cluster.kv(["view", "upgrade", "--yes"])).code).toBe(0);
+  const upgrade = await cluster.kv(["view", "upgrade", "--yes"]);
+  expect(upgrade.code, upgrade.stderr).toBe(0);
   expect(await cluster.kv(["client", "limit", "3"])).toMatchObject({ code: 0, stdout: "at most 3 clients\n" });
   const clients = await Promise.all(
     Array.from({ length: CLIENTS }, () => cluster.connect({ identity: newIdentity() })),

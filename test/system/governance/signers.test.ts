@@ -74,7 +74,9 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
       await bob.kv(`put a ${"x".repeat(60_000)} --propose`);
       expect(await bob.try("client limit 9")).toMatchObject({ ...failure("add --propose", 4), asked: 0 });
       const quorum = `${KEY} ${bob.at("q/admin.pub")} ${carol.at("q/admin.pub")}`;
-      expect(await dave.try(`party remove dave --force ${quorum}`)).toMatchObject(failure("revokes the client key in use"));
+      expect(await dave.try(`party remove dave --force ${quorum}`)).toMatchObject(
+        failure("revokes the client key in use"),
+      );
 
       const erin = await agent();
       made.push(await erin.json(`${init("erin", port + 40)} ${KEY} --join --cluster ${bob.env.KV_CLUSTER}`));
@@ -115,12 +117,12 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
     const { keys } = await holder.json("client-key ~/app.key");
     const { signKey } = await holder.json("admin-key ~/second.key");
     for (const [line, asked] of [
-      ["view upgrade --to 12", 2],
-      [`client grant --keys ${keys} --read a --name alice/app`, 3],
+      ["view upgrade --to 12", 1],
+      [`client grant --keys ${keys} --read a --name alice/app`, 2],
       ["name set 0=alice ~/quorate-admin.pub=alice", 2],
       [`view set-administrators ~/quorate-admin.pub ${signKey} --name alice bob`, 3],
-      ["retention set --seconds 86400", 2],
-      ["leader move 0", 2],
+      ["retention set --seconds 86400", 1],
+      ["leader move 0", 1],
     ] as const) {
       const log = await holder.json(`proposal log ${KEY}`);
       expect(await holder.try(`${line} --yes ${KEY}`, { declined: asked }), line).toMatchObject(failure("declined"));

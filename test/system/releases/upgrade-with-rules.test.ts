@@ -32,12 +32,17 @@ async function connectParties(cluster: TestCluster, sdk: typeof today) {
 }
 
 /** Three parties approve a proposal. */
-async function agree(cluster: TestCluster, sdk: typeof today, change: Parameters<today.Governance["propose"]>[0]) {
+async function agree(
+  cluster: TestCluster,
+  sdk: typeof today,
+  change: Parameters<today.Governance["propose"]>[0],
+  options = {},
+) {
   const connect = (party: number) => sdk.connectGovernance(filesOf(cluster, party, "admin.key"));
   const [first, ...others] = await Promise.all([connect(0), connect(1), connect(2)]);
   try {
-    let info = await first.propose(change);
-    for (const other of others) info = await other.approve(info.id);
+    let info = await first.propose(change, options);
+    for (const other of others) info = await other.approve(info.id, options);
     expect(info.state).toBe("done");
   } finally {
     await Promise.all([first, ...others].map((each) => each.close()));
@@ -71,11 +76,13 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
     const options = ["--timeout", "60s", "--admin-key", keyOf(cluster, 0, "admin.key")];
     const plan = await cluster.kv(["view", "upgrade", "--dry-run", ...options]);
     expect(plan.stdout, plan.stderr).toMatch(
-      /warning: the history of all parties will lose up to \d+ of its \d+ changes.* for p2 exceed/,
+      /the history of all parties will lose up to \d+ of its \d+ changes.* for p2 exceed/,
     );
-    // The warning's remedy is available before the upgrade. p2 does not get it.
+    expect(plan.stdout).toContain("--force");
+    // The risk's remedy is available before the upgrade. p2 does not get it.
     await agree(cluster, today, { type: "quota", party: "p1", bytes: 2 ** 31 });
-    await agree(cluster, today, { type: "upgrade" });
+    await expect(agree(cluster, today, { type: "upgrade" })).rejects.toThrow(/history of all parties/);
+    await agree(cluster, today, { type: "upgrade" }, { force: true });
     for (const id of cluster.ids) await cluster.reports(id, ({ level }) => level === LEVEL_NEWEST);
 
     const { p2, ownersAndRights } = await connectParties(cluster, today);

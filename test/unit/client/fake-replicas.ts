@@ -281,6 +281,8 @@ export class FakeCluster implements Transport {
   onUnordered: (unordered: Unordered) => boolean = () => false;
   /** Further fields of a replica's `/status`. With null, it answers no sealed request. */
   statusOf: (replica: FakeReplica) => object | null = () => ({ level: this.level, levelNewest: LEVEL_NEWEST });
+  /** A sealed request for one of these paths ends its connection. */
+  unsealed: readonly string[] = [];
   /** Called when a view is about to be installed. */
   onInstall: () => void = () => undefined;
   /** How far the agreed time is ahead of the client's. */
@@ -565,14 +567,19 @@ export class FakeCluster implements Transport {
       message,
     );
     const status = this.statusOf(replica);
-    if (!opened || !status) {
+    if (!opened || !status || replica.down || this.unsealed.includes(opened.request.path)) {
       this.#close(connection, { code: CLOSE_CODES.GOING_AWAY, reason: "" });
       return;
     }
     const [path = ""] = opened.request.path.split("?");
-    const handlers = new Map(
-      readHandlers({ crypto, readable: () => this.#executor, nowMs: () => this.clock.wallMs() }),
-    );
+    // The executor does not see the changes of the view.
+    const executor = new Proxy(this.#executor, {
+      get(target, name) {
+        const value = name === "view" ? replica.view : Reflect.get(target, name);
+        return typeof value === "function" ? value.bind(target) : value;
+      },
+    });
+    const handlers = new Map(readHandlers({ crypto, readable: () => executor, nowMs: () => this.clock.wallMs() }));
     handlers.set(HEADS_PATH, () => ({ status: 200, body: encodeHeads([]) }));
     const read = handlers.get(path)?.({ body: opened.request.body, keys: publicKeysFrom(connection.keys) });
     const at = {

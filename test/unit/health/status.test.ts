@@ -40,7 +40,7 @@ test("a joiner that cannot vote yet signs no READY, although it has a proven sta
   const identity = newIdentity(nodeCrypto);
   const digest = "d".repeat(32);
   const view = { digest, weakQuorum: 1, members: [] };
-  const core = { current: false, lastDecided: 1 };
+  const core = { current: false, knowsTime: true, time: { nowMs: 1 }, lastDecided: 1 };
   const replica = { core, requestProvenState: () => ({ instance: 1, root: digest }) };
   const member = { id: 4, host: "localhost", peerPort: 1, clientPort: 2 };
   const parts = {
@@ -52,6 +52,8 @@ test("a joiner that cannot vote yet signs no READY, although it has a proven sta
   expect(health.ready()).toBeNull();
   core.current = true;
   expect(health.ready()).toEqual(expect.any(String));
+  core.knowsTime = false;
+  expect(health.ready()).toBeNull();
 });
 
 test("a stalled disk fails the readiness check, but not the liveness check", () => {

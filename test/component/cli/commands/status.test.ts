@@ -39,8 +39,8 @@ const good = (replica: number, extra: object = {}): { body: string } => ({
     revision: "9007199254740991",
     historyDigest: "ab".repeat(32),
     state: "voting",
-    level: 12,
-    levelNewest: 12,
+    level: 0,
+    levelNewest: 0,
     // These stand-ins have no client ports, at which they could answer reads.
     service: "other",
     pid: 1,

@@ -35,6 +35,8 @@ let path: string;
 beforeEach(() => {
   cluster = new FakeCluster({ clock: systemClock(), level: LEVEL_NEWEST, n: 4 });
   invitations = new Map();
+  // These are answered at the admin ports.
+  cluster.unsealed = ["/invitation", "/ready"];
   readies = new Map();
   statuses = new Map();
   path = folder.in("cluster.json");
@@ -257,7 +259,7 @@ describe("membership changes with kv view", () => {
     const file = await prepared(4, { status: 404 });
     duringWait(() => cluster.reconfigure((view) => cluster.world.replacing(view, 2, 4)));
     const { code, out, err } = await kvInVirtualTime("view", "replace", "1", file, "--yes", "--wait", "1m");
-    expect({ code, out }).toEqual({ code: 4, out: "" });
+    expect({ code, out }, err).toEqual({ code: 4, out: "" });
     expect(err).toMatch(/\nkv: the change is refused: the id was used before[^\n]*\(ID_USED\) \[REFUSED\]\n$/);
     expect((await kv("view", "replace", "1", file, "--yes")).err).toBe(err.split("\n").slice(-2).join("\n"));
   });
