@@ -33,7 +33,7 @@ function collidingProposals(cluster: string): Proposal[] {
 test("two of three administrators use kv proposals to upgrade the cluster, name the parties and replace a party", {
   timeout: 600_000,
 }, async () => {
-  const cluster = await TestCluster.start({ clients: "listed", level: 4 });
+  const cluster = await TestCluster.start({ clients: "listed", level: 11 });
   const at = (name: string): string => join(cluster.folder, name);
   const global = ["--cluster", cluster.clusterPath, "--timeout", "30s"];
   const kv = (...argv: string[]): Promise<Ran> => run([...global, ...argv]);
@@ -62,21 +62,16 @@ test("two of three administrators use kv proposals to upgrade the cluster, name 
   writeFileSync(at("app.pub"), (await kv("client-key", at("app.key"), "-o", "json")).out);
   await good(kv("view", "set-administrators", ...people.map((name) => at(`${name}.pub`)), "--threshold", "2", "--yes"));
   await refused(as("alice", "client", "limit", "500"), "add --propose");
-  await refused(as("alice", "name", "set", "0=alice", "--propose"), "it needs level 6");
 
-  // Below level 6 a replica joins by two files, and the level rises by one.
+  // A replica joins by a file.
   const joiner = join((await prepared(cluster, 4)).folder, "join.json");
-  for (const said of ["replica 4 has fetched the state", "done"]) {
-    await good(as("alice", "view", "add", joiner, "--yes", "--sign-only", at("add.json")));
-    expect((await good(as("bob", "sign", at("add.json"), "--yes"))).out).toContain(said);
-  }
+  await good(as("alice", "view", "add", joiner, "--name", "zoe", "--yes", "--sign-only", at("add.json")));
+  expect((await good(as("bob", "sign", at("add.json"), "--yes"))).out).toContain("done");
   await agreed("view", "remove", "4");
-  await good(as("alice", "view", "upgrade", "--yes", "--sign-only", at("up.json")));
-  expect((await good(as("bob", "sign", at("up.json"), "--yes"))).err).toContain("raise the level to 5");
 
   // kv warns before it voids a proposal, and each approver checks the releases.
   const early = await json("carol", "retention", "set", "--seconds", "7200", "--propose", "--valid-for", "2d");
-  expect((await good(as("alice+bob", "client", "limit", "500"))).err).toContain(
+  expect((await good(as("alice+bob", "retention", "set", "--seconds", "9000", "--changes", "200000", "--bytes", "268435456"))).err).toContain(
     `voids the pending proposal ${early.id.slice(0, 12)}`,
   );
   expect(await json("carol", "proposal", "show", early.id)).toMatchObject({ state: "void" });

@@ -92,6 +92,7 @@ test.skipIf(process.platform !== "linux")(
     await reader.through("kv proposal approve GRANT_ID");
     carol.send("q/admin.key", [offline], 0o600);
     carol.send("q/cluster.json", [offline, erin]);
+    carol.send("q/charter.json", [offline]);
     rmSync(join(carol.home, "q/admin.key"));
     await reader.through("kv-server");
     erin.send("q/erin.party.json", [alice]);

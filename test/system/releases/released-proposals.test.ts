@@ -13,14 +13,11 @@ import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.t
 /** CLIENT stands for a client's id. */
 type Commands = readonly string[];
 
-const AT_LEVEL_4: Commands = ["view upgrade --yes", "client revoke CLIENT"];
 const SINGLE: Commands = [
   "client grant --key-file app.pub --read b --write a",
   "client revoke CLIENT",
   "client limit 500",
   "retention set --seconds 86400 --changes 200000 --bytes 268435456",
-  "view add new/join.json --yes",
-  "view replace 1 new/join.json --yes",
   "view rotate-key replica-2/rotate.json --yes",
   "view set-f 0 --yes",
   "view set-address 1 --host 127.0.0.2 --yes",
@@ -32,7 +29,6 @@ const WITH_READY: Commands = [
   "view replace 1 new/join.json --yes",
 ];
 const WITH_FIVE_MEMBERS: Commands = ["view remove 1 --yes"];
-/** These have other steps at level 6 than above it. */
 const OF_PARTIES: Commands = [
   "client grant --key-file app.pub --read a --name dave/shop",
   "party add erin/erin.party.json",
@@ -42,6 +38,8 @@ const OF_PARTIES: Commands = [
   "party replace dave dave/dave.party.json",
 ];
 const PROPOSED: Commands = [
+  "view add new/join.json --yes",
+  "view replace 1 new/join.json --yes",
   "name set 0=alice/a",
   "name set 0=alice/a 1=bob/b",
   "view add new/join.json --name erin",
@@ -78,7 +76,6 @@ test.skipIf(MISSING !== null)(
       basePort,
       checkpointPeriod: 128,
       clients: "listed",
-      level: 4,
     });
     await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: released.server })));
     const kv = async (command: string, program: URL = released.kv): Promise<string> => {
@@ -103,7 +100,7 @@ test.skipIf(MISSING !== null)(
       for (const command of offered(all)) {
         await kv(`${command} --sign-only ${++files}.json`);
         const { risks, change } = await today(`sign ${files}.json --dry-run`);
-        expect.soft(risks, command).toEqual([]);
+        expect.soft(isStandard({ risks }), command).toBe(true);
         expect.soft(JSON.stringify(change), command).toContain(shown);
       }
     };
@@ -125,18 +122,11 @@ test.skipIf(MISSING !== null)(
     await kv("view set-administrators admin.key dave.key --threshold 2 --yes");
     await kv(`init --join --dir new --base-port ${basePort + 40}`);
     await kv("init --rotate-key replica-2/node.yaml");
-    await checkFiles(AT_LEVEL_4);
-    await checkProposals(AT_LEVEL_4);
-
-    await kv(`view upgrade --to 6 ${BOTH_KEYS}`);
     await kv(
       `name set 0=alice 1=bob 2=carol 3=dave admin.key=alice dave.key=dave ${app}=dave ${spare}=dave ${BOTH_KEYS}`,
     );
     for (const name of ["erin", "dave"])
       await kv(`party init ${name} --join --host 127.0.0.1 --dir ${name} --base-port ${basePort + 40}`);
-    await checkProposals([...OF_PARTIES, "view upgrade --to 7"]);
-
-    await kv(`view upgrade ${BOTH_KEYS}`);
     await checkFiles(SINGLE);
     await checkProposals([...SINGLE, ...OF_PARTIES, ...PROPOSED]);
     // A list of addresses is not a statement, and has no review.
