@@ -20,7 +20,7 @@ import type { CheckpointStatus } from "../../protocol/status.ts";
 import type { Journal, StateSnapshot, StateStore } from "../../storage/base/contract.ts";
 import { HeldImage, HeldImages } from "./checkpoint-images.ts";
 import { decodeRoots, encodeRoots, logNeededFrom, type OwnRoot, type RootKind, withRoot } from "./checkpoint-roots.ts";
-import { type Image, ImageBuilder } from "./image-builder.ts";
+import { type Image, ImageBuilder, startsOf } from "./image-builder.ts";
 import { LIGHT_DUTY, QUARTER_DUTY } from "./pacer.ts";
 import type { PaceClock } from "./pause.ts";
 import type { StateSize } from "./timed-roots.ts";
@@ -33,10 +33,11 @@ const NOTE = "roots";
 const START_US = 2_000_000;
 const START_STEP_US = 2_000_000;
 /**
- * The minimum interval between requested checkpoints. It is also at least `REQUEST_SPACING_FACTOR` times the last
- * checkpoint's duration.
+ * The mean interval between requested checkpoints. After a pause, `REQUESTS_IN_A_ROW` may follow each other at once, as
+ * for several backups. Each waits at least `REQUEST_SPACING_FACTOR` times the last checkpoint's duration.
  */
 const REQUEST_SPACING_US = 5_000_000;
+const REQUESTS_IN_A_ROW = 4;
 const REQUEST_SPACING_FACTOR = 4;
 /** The minimum interval between checkpoints triggered by log size. */
 const LOG_SPACING_US = 30_000_000;
@@ -89,6 +90,8 @@ export class Checkpoints {
   /** Timed roots are slow on purpose, so no checkpoint may queue behind one. */
   readonly #timedBuilder: ImageBuilder;
   #timedUnderWay = false;
+  /** The image that was completed last. Only checkpoints build on it, so that other roots find damage. */
+  #base: Image | null = null;
   readonly #position: number;
   #roots: OwnRoot[] = [];
   /** Snapshots that were requested and have no complete image yet. */
@@ -104,6 +107,8 @@ export class Checkpoints {
   #startDue = false;
   #cancelStart: (() => void) | null = null;
   #requestedUs = Number.NEGATIVE_INFINITY;
+  /** When the requests so far would have ended, had they kept the mean interval. */
+  #requestsEndUs = Number.NEGATIVE_INFINITY;
   #forLogUs = Number.NEGATIVE_INFINITY;
   #lastTookUs = 0;
   #truncating: Promise<void> | null = null;
@@ -187,11 +192,18 @@ export class Checkpoints {
     const { newest } = this.images;
     // A common root does not do: it has no checkpoint, and in an idle cluster no log can prove its instance.
     if (newest && newest.instance >= rootsFrom) return;
-    const spacingUs = Math.max(REQUEST_SPACING_US, REQUEST_SPACING_FACTOR * this.#lastTookUs);
+    const nowUs = clock.nowUs();
+    const allowedUs = Math.max(
+      this.#requestedUs + REQUEST_SPACING_FACTOR * this.#lastTookUs,
+      this.#requestsEndUs - (REQUESTS_IN_A_ROW - 1) * REQUEST_SPACING_US,
+    );
     // Without this limit, a faulty member could keep this replica computing all the time. It does not apply while there
     // is no checkpoint, because the asker would have nothing to fetch.
-    if (newest && clock.nowUs() < this.#requestedUs + spacingUs) return;
-    if (this.#take("requested")) this.#requestedUs = clock.nowUs();
+    if ((newest && nowUs < allowedUs) || !this.#take("requested")) return;
+    this.#requestedUs = nowUs;
+    // Those that the limit did not apply to must not add up to a long wait.
+    const endUs = Math.max(nowUs, this.#requestsEndUs) + REQUEST_SPACING_US;
+    this.#requestsEndUs = Math.min(endUs, nowUs + REQUESTS_IN_A_ROW * REQUEST_SPACING_US);
   }
 
   /**
@@ -310,7 +322,9 @@ export class Checkpoints {
       // All members take a requested checkpoint at once, and somebody waits for it. So it uses the gaps between
       // requests.
       const pace = kind === "requested" ? { clock, busy: () => port.hasRequests(), duty: QUARTER_DUTY } : undefined;
-      const image = this.#closed ? null : await this.#builder.build(snapshot, pace);
+      const image = this.#closed
+        ? null
+        : await this.#builder.build(snapshot, { pace, base: kind === "common" ? null : this.#base });
       // There is no image if the build was cancelled, as by `release`.
       if (!image || this.#closed) return;
       this.#lastTookUs = clock.nowUs() - sinceUs;
@@ -340,8 +354,11 @@ export class Checkpoints {
   }
 
   /** The root is stored before the log is truncated, so a crash cannot lose both. */
-  async #record(kind: RootKind, { header, root, entries }: Image): Promise<void> {
+  async #record(kind: RootKind, image: Image): Promise<void> {
     const { state, port } = this.#parts;
+    const { header, root, entries } = image;
+    this.#base = image;
+    image.writes?.ranges.divide(startsOf(image));
     const { instance, bytes } = header;
     this.lastSize = { bytes, entries };
     const signature = this.#signatureOf({ instance, root });

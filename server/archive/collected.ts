@@ -17,6 +17,7 @@ export function collected(snapshot: StateSnapshot, garbage: Collector | undefine
   if (!garbage) return snapshot;
   return {
     applied: snapshot.applied,
+    writes: snapshot.writes,
     async *chunks(range) {
       for await (const chunk of snapshot.chunks(range)) {
         yield chunk;

@@ -3,9 +3,11 @@
  * in *groups*: atomic synced writes of whole instances. A damaged store is *set aside*, into `aside/` in the data
  * directory. Every implementation must pass `test/unit/storage/contract.ts`.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
+import type { WrittenRanges } from "../state/written-ranges.ts";
 import type { KeptHistory } from "./kept-history.ts";
 import type { DiskObserver } from "./watched-store.ts";
 
@@ -166,6 +168,8 @@ export interface StateStore {
 /** The entries exactly as they were after one instance. It is closed with its store. */
 export interface StateSnapshot {
   readonly applied: Position;
+  /** The writes to its store, and its place among them. */
+  readonly writes?: { readonly ranges: WrittenRanges; readonly epoch: number } | undefined;
   chunks(options: { from: string; to: string }): AsyncIterable<readonly (readonly [key: string, value: Uint8Array])[]>;
   close(): Promise<void>;
 }

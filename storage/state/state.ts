@@ -11,6 +11,7 @@
  * 5. The write with level 5 raises it again. From then on entries have a CRC-32 instead of the digest, and large ones
  *    are in value files. The group record always has a digest, so that every release can read the format number.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
 import { LEVEL_ENTRY } from "../../protocol/base/levels.ts";
@@ -55,6 +56,7 @@ import {
   sealedWithCrc,
   unseal,
 } from "./records.ts";
+import { WrittenRanges } from "./written-ranges.ts";
 
 interface Group {
   readonly changes: ReadonlyMap<string, Uint8Array | null>;
@@ -120,6 +122,7 @@ export class StoredState implements StateStore {
   readonly #name: StoreName;
   readonly #queue: WriteQueue<Write>;
   readonly #notes: Map<string, Uint8Array>;
+  readonly #ranges = new WrittenRanges();
   #group: number;
   #applied: Position;
   #queued: number;
@@ -207,6 +210,7 @@ export class StoredState implements StateStore {
   write(group: Group): Promise<void> {
     assert(group.applied.instance > this.#queued, "groups of instances are written in order");
     this.#queued = group.applied.instance;
+    this.#ranges.mark(group.changes.keys());
     this.#inFlight++;
     const done = () => {
       this.#inFlight--;
@@ -225,7 +229,9 @@ export class StoredState implements StateStore {
 
   remove(keys: readonly string[]): Promise<void> {
     const batch = () => keys.map((key): Change => [entryKey(key), null]);
-    return this.#queue.push({ batch, written: () => undefined });
+    // A snapshot may be taken meanwhile, and come before or after the write.
+    this.#ranges.mark(keys);
+    return this.#queue.push({ batch, written: () => this.#ranges.mark(keys) });
   }
 
   snapshot(): Promise<StateSnapshot> {
@@ -234,6 +240,7 @@ export class StoredState implements StateStore {
   }
 
   async #snapshotAt(group: number, applied: Position): Promise<StateSnapshot> {
+    const writes = { ranges: this.#ranges, epoch: this.#ranges.endEpoch() };
     const snapshot = await this.#store.snapshot();
     const opened = (chunk: readonly Entry[]) => this.#opened(chunk);
     if (!(await holdsGroup(snapshot, group))) {
@@ -247,6 +254,7 @@ export class StoredState implements StateStore {
     }
     return {
       applied,
+      writes,
       async *chunks({ from, to }) {
         for await (const chunk of snapshot.chunks({ from: entryKey(from), to: entryKey(to) })) yield opened(chunk);
       },

@@ -268,16 +268,22 @@ describe("checkpoints requested by another replica", () => {
     await world.clock.run();
     expect(world.instances).toEqual([5]);
     world.checkpoints.requested(3);
-    await world.to(8);
-    world.checkpoints.requested(7);
+    for (const instance of [6, 7, 8, 9]) {
+      await world.to(instance);
+      world.checkpoints.requested(instance);
+      await world.clock.run();
+    }
     await world.clock.run(4 * SECOND_US);
-    world.checkpoints.requested(7);
+    world.checkpoints.requested(9);
     await world.clock.run();
-    expect(world.instances).toEqual([5]);
+    expect(world.instances).toEqual([5, 6, 7, 8]);
     await world.clock.run(SECOND_US);
-    world.checkpoints.requested(7);
-    await world.clock.run();
-    expect(world.instances).toEqual([5, 8]);
+    for (const instance of [9, 10]) {
+      await world.to(instance);
+      world.checkpoints.requested(instance);
+      await world.clock.run();
+    }
+    expect(world.instances).toEqual([5, 6, 7, 8, 9]);
   });
 
   it("do not truncate the log, so repeated requests cannot remove entries that other replicas need", async () => {
@@ -531,7 +537,7 @@ describe("a checkpoint that is requested for a future instance", () => {
       await world.to(instance);
       world.checkpoints.requested(instance + 1, instance % 4);
     }
-    expect([world.instances, world.journal.base.instance]).toEqual([[19, 21], 0]);
+    expect([world.instances, world.journal.base.instance]).toEqual([[19, 21, 22, 23, 24], 0]);
   });
 });
 
