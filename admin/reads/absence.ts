@@ -52,7 +52,7 @@ interface Absence {
 type Absent = Map<ReplicaId, Absence>;
 
 /** Never shorter than the default, because a member that is wrongly taken for absent can block a change. */
-function statusRequestOf({ statusTimeoutMs = 0 }: AbsenceSources): typeof STATUS {
+export function statusRequestOf({ statusTimeoutMs = 0 }: Pick<AbsenceSources, "statusTimeoutMs">): typeof STATUS {
   return { ...STATUS, timeoutMs: Math.min(Math.max(statusTimeoutMs, STATUS.timeoutMs), STATUS_MS_MAX) };
 }
 
@@ -145,15 +145,14 @@ function keyLost(id: ReplicaId): Finding {
 }
 
 /** A READY can outlive the key that signed it. */
-async function hasLostNextKey(
+export async function hasLostNextKey(
   sources: AbsenceSources,
   now: View,
   change: Extract<Change, { type: "rotateKey" }>,
 ): Promise<boolean> {
   const member = memberOf(now, change.id);
   if (!member) return false;
-  const answer = await sources.members.ask(member, statusRequestOf(sources));
-  const status = answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
+  const status = statusIn(await sources.members.ask(member, statusRequestOf(sources)));
   return status?.nextKey !== undefined && status.view <= now.id && status.nextKey !== hex(change.signKey);
 }
 

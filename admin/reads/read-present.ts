@@ -25,7 +25,7 @@ import {
   type Present,
   rangesIn,
 } from "../review/present.ts";
-import { type AbsenceSources, STATUS, statusIn } from "./absence.ts";
+import { type AbsenceSources, STATUS, statusIn, statusRequestOf } from "./absence.ts";
 import type { GovernanceReads } from "./reads.ts";
 import { removalsIn } from "./removals.ts";
 import { median } from "./settling.ts";
@@ -101,7 +101,7 @@ export async function readPresent(
   };
 }
 
-type StatusSources = Pick<AbsenceSources, "members" | "known">;
+type StatusSources = Pick<AbsenceSources, "members" | "known" | "statusTimeoutMs">;
 
 export interface UsageSources extends StatusSources {
   readonly reads: Pick<GovernanceReads, "usage">;
@@ -121,9 +121,12 @@ export async function readUsage(
 }
 
 /** Null if fewer than a quorum report it. */
-export async function readHistory({ known, members }: StatusSources): Promise<PresentHistory | null> {
-  const view = reachedView(known());
-  const statuses = await Promise.all(view.members.map(async (member) => statusIn(await members.ask(member, STATUS))));
+export async function readHistory(sources: StatusSources): Promise<PresentHistory | null> {
+  const view = reachedView(sources.known());
+  const request = statusRequestOf(sources);
+  const statuses = await Promise.all(
+    view.members.map(async (member) => statusIn(await sources.members.ask(member, request))),
+  );
   const all = statuses.flatMap((status) => (status?.history ? [{ revision: status.revision, ...status.history }] : []));
   if (all.length < view.quorum) return null;
   const revisions = all.map(({ revision }) => Number(revision));

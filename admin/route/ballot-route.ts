@@ -75,13 +75,14 @@ export async function importFile(
   const { id, ballots, proposal } = read;
   if (proposal.notAfterMs < route.session.clusterMs)
     throw closed({ state: "expired", reason: `it expired at ${timeText(proposal.notAfterMs)}` });
-  const known = survey.tallies.filter((tally) => hex(tally.id) === id).map((tally) => survey.infoOf(tally));
-  if (known[0]?.state === "done") return known[0];
+  const tally = survey.tallies.find((each) => hex(each.id) === id);
+  const known = tally && survey.infoOf(tally);
+  if (known?.state === "done") return known;
   const draft = await route.review(survey, proposal, options);
   const { names } = survey;
   // The steps of an approved proposal may have changed the names themselves, and further approvals decide nothing. A
   // step that is done does not show this, because the proposer can include a statement that was executed earlier.
-  const isApproved = known.some(({ approvals, needed }) => approvals.length >= needed);
+  const isApproved = known && known.approvals.length >= known.needed;
   const misnamed = isApproved ? [] : listMisnamedKeys(crypto, read, { view: route.view, names });
   const keys = misnamed.map((key) => shownName(names.get(key), key));
   const text = `the file has other names than the cluster for ${keys.join(", ")}, so its signers may have been misled`;

@@ -44,15 +44,11 @@ export function isRoutine(change: ProposedChange): boolean {
 export function proposalOf(
   steps: readonly Step[],
   { nowMs, highest }: { readonly nowMs: number; readonly highest: number },
-  {
-    note = "",
-    validMs = PROPOSAL_VALID_MS,
-    rereads,
-  }: Pick<ProposeOptions, "note" | "validMs"> & { rereads?: boolean | undefined },
+  { note = "", validMs = PROPOSAL_VALID_MS }: Pick<ProposeOptions, "note" | "validMs">,
 ): Proposal {
   // Approvers with the last release refuse a join without this flag.
   const dropsOldClients = reconfigurationsIn(steps).some(({ change }) => awaitsReady(change));
-  const number = rereads ? highest + 1 : nextNumber(Math.floor(nowMs), highest);
+  const number = nextNumber(Math.floor(nowMs), highest);
   const proposal = { number, notAfterMs: Math.floor(nowMs) + Math.floor(validMs), note, dropsOldClients, steps };
   const fault =
     validMs >= 1 && validMs <= PROPOSAL_VALID_MS_MAX

@@ -38,7 +38,7 @@ import type { FinishOptions, StepInfo } from "../ballots/proposal-info.ts";
 import { progressOf, type Sources } from "../ballots/survey.ts";
 import type { Approved } from "../ballots/tally.ts";
 import { type AskMember, readiness } from "../members/readiness.ts";
-import { statusOf, warningsBefore } from "../reads/absence.ts";
+import { hasLostNextKey, statusOf, warningsBefore } from "../reads/absence.ts";
 import { asUnknown } from "../reads/read-present.ts";
 import { type Finding, isRisk } from "../review/finding.ts";
 import { requireApprovable } from "../review/review.ts";
@@ -64,6 +64,10 @@ export async function requireReleases(
   if (level !== null)
     await requireEverybody((member) => statusOf(parts, member), reachedView(parts.known()), { level, without });
 }
+
+/** Whether the steps only change the view and give names, which can be repeated. */
+export const givesSeat = (steps: readonly Pick<Statement, "type">[]): boolean =>
+  steps.every(({ type }) => ["invite", "reconfigure", "name"].includes(type));
 
 export class Finisher {
   readonly #parts: FinishParts;
@@ -111,11 +115,9 @@ export class Finisher {
 
   /** Nobody can finish a change without ballots later, so a new seat's name is given first. */
   #next(): number {
-    const types = this.#statements.map(({ type }) => type);
-    const isSeat =
-      this.#approved.id === null && types.every((type) => ["invite", "reconfigure", "name"].includes(type));
-    const name = types.findIndex((type, at) => type === "name" && this.#steps[at]?.state === "waiting");
-    return isSeat && name >= 0 ? name : firstOf(this.#approved.proposal, this.#steps, "waiting");
+    const name = this.#statements.findIndex(({ type }, at) => type === "name" && this.#steps[at]?.state === "waiting");
+    if (name >= 0 && this.#approved.id === null && givesSeat(this.#statements)) return name;
+    return firstOf(this.#approved.proposal, this.#steps, "waiting");
   }
 
   get #view(): View {
@@ -230,6 +232,10 @@ export class Finisher {
         this.#isDone();
         const reached = reachedView(known());
         const at = memberOf(reached, member.id) ?? member;
+        if (change.type === "rotateKey" && (await hasLostNextKey(this.#parts, reached, change))) {
+          const message = `replica ${member.id} no longer has the new key; restore it, or start again with kv init --rotate-key`;
+          throw new QuorateError("REFUSED", message, { reason: "NEXT_KEY_LOST" });
+        }
         requireLevelOf(await statusOf(this.#parts, at), level);
         return { view: reached, member, at, invitation };
       },

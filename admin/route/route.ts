@@ -41,7 +41,7 @@ import {
   routineDraft,
   signSteps,
 } from "./draft.ts";
-import { closed, Finisher, type FinishParts, requireReleases } from "./finish.ts";
+import { closed, Finisher, type FinishParts, givesSeat, requireReleases } from "./finish.ts";
 import { checkChange } from "./options.ts";
 import { endsAccess, OWN_REVOCATION } from "./own-access.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
@@ -99,9 +99,10 @@ export class Route {
     const requests = new MemberRequests({ ...options, cluster, clock });
     // Calls that finish after `close` must not reconnect.
     const members: FinishParts["members"] = {
-      ask: async (member, request) =>
-        this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(session.foundAt(member), request),
+      ask: async (member, request) => (this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(member, request)),
     };
+    // The checks of absent members must ask at the addresses of the view.
+    const found: FinishParts["members"] = { ask: (member, request) => members.ask(session.foundAt(member), request) };
     const known = (): KnownAddresses => session.known;
     const nowMs = (): number => session.clusterMs;
     this.voters = [...new Map((options.voters ?? [identity]).map((key) => [hex(key.signKey), key])).values()];
@@ -112,8 +113,8 @@ export class Route {
     this.#requests = requests;
     this.parts = {
       ...{ crypto, clock, session, members, known, statusTimeoutMs, anyPort },
-      box: new BallotBox({ crypto, clock, members, view: () => reachedView(known()), nowMs }),
-      reads: new GovernanceReads({ crypto, clock, members, session, timeoutMs }),
+      box: new BallotBox({ crypto, clock, members: found, view: () => reachedView(known()), nowMs }),
+      reads: new GovernanceReads({ crypto, clock, members: found, session, timeoutMs }),
       tallies: new Tallies(crypto, cluster),
       submit: (signed, wait) => submitStatement(session, signed, wait),
     };
@@ -185,14 +186,13 @@ export class Route {
     const compares = steps[0]?.type === "apply" && !("compare" in change && change.compare === false);
     await survey.look(steps, options, { required: compares, brief: brief && isRoutine(change) });
     if (compares) steps = stepsOf(crypto, change, { ...context, present: survey.present });
-    // Its low number only detects a later change. The setting that it was derived from is the present one.
-    if (options.rereads && survey.present) survey.present = { ...survey.present, retentionSetMs: undefined };
     const proposal = proposalOf(steps, { nowMs: this.session.clusterMs, highest: survey.highest }, options);
-    return this.#draftOf(
-      survey,
-      proposal,
-      steps.map(() => WAITING),
-    );
+    const states = steps.map(() => WAITING);
+    const draft = this.#draftOf(survey, proposal, states);
+    if (!options.rereads) return draft;
+    // It will be signed with the lowest free number, which is no date, but decides which proposals it voids.
+    const { warnings } = this.#draftOf(survey, { ...proposal, number: survey.highest + 1 }, states).review;
+    return { ...draft, review: { ...draft.review, warnings } };
   }
 
   /** Reviews a change that another administrator has built. @throws QuorateError REFUSED unless it is open or done */
@@ -236,14 +236,16 @@ export class Route {
       // Dated now, because the user may have taken long to confirm.
       const times = { nowMs: this.session.clusterMs, highest: draft.highest };
       const validMs = options.validMs ?? this.#validMs(draft, options);
-      const proposal = proposalOf(draft.proposal.steps, times, { validMs, rereads: options.rereads });
+      const dated = proposalOf(draft.proposal.steps, times, { validMs });
+      const proposal = options.rereads ? { ...dated, number: draft.highest + 1 } : dated;
       const signed = await signSteps(this.parts.crypto, { ...draft, proposal }, { ...options, keys: this.voters });
       try {
         const { leader } = this.session;
         await this.send({ ...draft, proposal }, signed, options);
         return { ...draft, leader };
       } catch (error) {
-        if (attempt === ATTEMPTS_MAX || !(error instanceof QuorateError) || error.detail.stepsDone !== 0) throw error;
+        if (attempt === ATTEMPTS_MAX || !(error instanceof QuorateError)) throw error;
+        if (error.detail.stepsDone !== 0 && !givesSeat(proposal.steps)) throw error;
         if (error.detail.reason !== "OTHER_VIEW" && !(options.rereads && error.code === "BUSY")) throw error;
       }
     }

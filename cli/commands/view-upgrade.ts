@@ -8,7 +8,7 @@ import type { Draft } from "../../admin/route/draft.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
-import { invocationOf, reading } from "../proposal/connection.ts";
+import { invocationOf, previewing } from "../proposal/connection.ts";
 import { forceOption, PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -50,7 +50,7 @@ export function upgradeCommand(io: Io): Command {
     )
     .action(async (options: UpgradeOptions) => {
       const invocation = invocationOf(io, command);
-      const { level: before } = await reading(invocation, options, ({ route }) =>
+      const { level: before } = await previewing({ ...invocation, options }, ({ route }) =>
         route.call({}, (wait) => route.parts.reads.standing([], wait)),
       );
       const { to = LEVEL_NEWEST } = options;

@@ -17,6 +17,7 @@ import { chooseCluster, DEFAULT_TIMEOUT_MS, type Globals, globalsOf, requireForm
 import { type Caller, withConnection } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 import type { Format, Io } from "../terminal/io.ts";
+import { administratorFiles } from "../view/administrators.ts";
 import { anyPortOf } from "../view/levels.ts";
 import type { ProposeOptions } from "./options.ts";
 
@@ -65,6 +66,11 @@ export async function governed<T>(
     );
   };
   return await withConnection(invocation, keys, open, use);
+}
+
+/** Like `reading`, for a command that otherwise signs: it prefers the same keys. */
+export function previewing<T>(command: Command, use: (governance: Governance) => Promise<T>): Promise<T> {
+  return reading(command, { adminKey: administratorFiles(command.cluster, command.options.adminKey) }, use);
 }
 
 /**

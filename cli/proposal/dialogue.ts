@@ -8,7 +8,7 @@ import type { ChangeSource, SignOptions } from "../../admin/route/route.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
-import { type Command, reading } from "./connection.ts";
+import { type Command, previewing } from "./connection.ts";
 import { warningsText } from "./text.ts";
 
 export interface Words {
@@ -61,7 +61,7 @@ export async function withDialogue<T>(
 /** The review of `--dry-run`, which needs no administrator's key. */
 export function previewDraft(command: Command, change: ChangeSource): Promise<Draft> {
   const { note, validFor: validMs, without } = command.options;
-  return reading(command, command.options, async ({ route }) => {
+  return previewing(command, async ({ route }) => {
     const draft = await route.call({}, (wait) => route.build(change, { ...wait, note, validMs }));
     await requireReleases(route.parts, draft.review.raisesLevelTo, { without });
     return draft;

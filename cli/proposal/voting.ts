@@ -2,6 +2,7 @@
 
 import { readProposalFile } from "../../admin/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../admin/ballots/proposal-info.ts";
+import { NAMES_DIFFER } from "../../admin/review/finding.ts";
 import {
   approve,
   type BallotOptions,
@@ -109,7 +110,7 @@ export async function importProposal(command: Command, name: string): Promise<vo
   const hasFindings = ({ review: { risks, refusals } }: Draft): boolean => risks.length + refusals.length > 0;
   const words: Words = {
     screen: (draft) => (hasFindings(draft) ? screenText(command, draft.review) : ""),
-    asks: hasFindings,
+    asks: ({ review }) => review.risks.some(({ code }) => code === NAMES_DIFFER || command.io.stdin.isTTY),
     question: "submit the approvals in the file?",
     otherwise: () => "if every signer of the file agrees with this review, add --yes",
   };

@@ -29,8 +29,11 @@ test("a replaced administrator key is rejected, also after restarts and from a c
     const ended = await as(keys, ...args);
     expect(ended, ended.stderr).toMatchObject({ code: 0 });
   };
-  const refused = async (keys: readonly string[], ...more: string[][]): Promise<void> => {
-    for (const args of [...more, ["client", "limit", "5000"], ["view", "set-f", "0", "--yes"]]) {
+  const refused = async (keys: readonly string[]): Promise<void> => {
+    for (const args of [
+      ["client", "limit", "5000"],
+      ["view", "set-f", "0", "--yes"],
+    ]) {
       const ended = await as(keys, ...args);
       expect(ended.stderr).toMatch(/\[NOT_ADMINISTRATOR\]\n$/);
       expect(ended.code).toBe(4);
@@ -40,7 +43,11 @@ test("a replaced administrator key is rejected, also after restarts and from a c
   const pubs = [alice, bob, carol].map(({ pub }) => pub);
   await accepted([stolen], "view", "set-administrators", ...pubs, "--threshold", "2", "--yes");
   const checked = async (): Promise<void> => {
-    await refused([stolen], ["client", "list"]);
+    await refused([stolen]);
+    expect(await as([stolen], "client", "list")).toMatchObject({
+      code: 4,
+      stderr: expect.stringContaining("not authorized"),
+    });
     await refused([alice.key]);
     await accepted([alice.key], "client", "list");
   };

@@ -174,3 +174,18 @@ test("a risk needs force on every route, and a file does not undo a later change
   expect(await kv(`sign ${file} --yes --force --admin-key ${bob}`)).toMatchObject({ code: 0, out: "done\n" });
   expect((await kv("view show")).out).toContain("1 of 2 administrators sign");
 }, 120_000);
+
+test("with an application's key in KV_IDENTITY, a new cluster's administrator can preview, upgrade and set a limit", async () => {
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 11 });
+  const app = `${cluster.directory}/app.key`;
+  const kv = async (line: string, env = {}) => {
+    const ran = await run(["--cluster", cluster.clusterPath, "--timeout", "60s", ...line.split(" ")], { env });
+    expect(ran.code, `${line}\n${ran.err}`).toBe(0);
+    return ran.out;
+  };
+  // No statement has a recent number yet.
+  await kv("retention set --seconds 86400");
+  await kv(`client grant --keys ${JSON.parse(await kv(`client-key ${app} -o json`)).keys} --read a`);
+  expect(await kv("view upgrade --dry-run", { KV_IDENTITY: app })).toContain("level 11 -> 12");
+  expect(await kv("view upgrade --yes", { KV_IDENTITY: app })).toContain("level 12");
+});

@@ -147,3 +147,11 @@ test("the list that a warning advises holds the address that it was given, even 
   expect(JSON.parse(stdout).addresses).toEqual([{ id: 0, host, clientPort, peerPort, adminPort }]);
   expect((await cluster.kv(["view", "set-addresses", `0=${host}`])).stdout).not.toContain("set-address 0");
 });
+
+test("a move of the only member needs --force, although it answers at its present address", async () => {
+  const cluster = await TestCluster.start({ replicas: 1 });
+  const taken = await freeBasePort(1);
+  await occupy(taken);
+  const move = ["view", "set-address", "0", "--client-port", `${taken}`, "--yes"];
+  expect(await cluster.kv(move)).toMatchObject({ code: 4, stderr: expect.stringContaining("would stop the cluster") });
+});
