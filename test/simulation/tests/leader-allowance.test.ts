@@ -85,16 +85,25 @@ class Situation {
 
 describe("a correct leader", () => {
   it.each([
-    [5, 4],
-    [30, 8],
-  ])("is found although every leader's proposals are %i s late, for a reason that nobody sees", async (lateS, most) => {
-    const situation = new Situation(ALL);
-    await situation.play((kv) => {
-      situation.lateS.fill(lateS);
-      return kv.put("k", "v");
-    });
-    expect(situation.regency).toBeLessThanOrEqual(most);
-  });
+    [5, { usual: 4, most: 4 }],
+    // About every third schedule needs 9 changes.
+    [30, { usual: 7, most: 9 }],
+  ])(
+    "is found although every leader's proposals are %i s late, for a reason that nobody sees",
+    async (lateS, limit) => {
+      const changes: number[] = [];
+      for (let seed = 1; seed <= 8; seed++) {
+        const situation = new Situation(ALL, seed);
+        await situation.play((kv) => {
+          situation.lateS.fill(lateS);
+          return kv.put("k", "v");
+        });
+        changes.push(situation.regency);
+      }
+      expect(Math.min(...changes)).toBeLessThanOrEqual(limit.usual);
+      expect(Math.max(...changes)).toBeLessThanOrEqual(limit.most);
+    },
+  );
 
   it("is seldom replaced if syncs take anything from 0 to 10 s", async () => {
     // About every third schedule has a change, and a few have two.

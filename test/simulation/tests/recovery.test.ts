@@ -11,7 +11,8 @@ it("keeps every guarantee when recoveries, transfers, leader changes and view sw
   timeout: 600_000,
 }, async () => {
   const seen = new Set<string>();
-  for (let seed = 1; seed <= searched(200, 16); seed++) {
+  // About every fifth seed has a rollback.
+  for (let seed = 1; seed <= searched(200, 24); seed++) {
     const { failure, counts } = await runSeed({ seed, recovery: true });
     expect(failure, `npm run sim -- --recovery --seed ${seed}`).toBeNull();
     for (const name of Object.keys(counts)) seen.add(name);

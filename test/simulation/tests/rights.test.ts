@@ -10,7 +10,8 @@ import { runSeed } from "../run.ts";
 
 test("no command is executed without the rights to its keys, under random faults", async () => {
   const counts: Record<string, number> = {};
-  for (let seed = 1; seed <= searched(12, 2); seed++) {
+  // A forbidden command gets through the faults in about every second seed.
+  for (let seed = 1; seed <= searched(12, 5); seed++) {
     const plan = { ...drawOddPlan(seed), mallory: true, rights: true };
     const report = await runSeed({ seed, plan });
     expect(report.failure, `seed ${seed}`).toBeNull();
