@@ -22,7 +22,7 @@ import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { encode } from "../../../../protocol/base/codec.ts";
 import { Reader } from "../../../../protocol/base/layout.ts";
 import type { Position } from "../../../../protocol/base/position.ts";
-import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { type Identity, keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import {
   type ClusterFile,
@@ -33,13 +33,21 @@ import {
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { encodeMessage, imageHeaderSchema, type MessageOf } from "../../../../protocol/ordering/messages.ts";
 import { type Admin, openAdmin } from "../../../../server/network/admin/admin.ts";
+import { AdminAccess } from "../../../../server/network/admin/admin-access.ts";
 import { SnapshotAccess, type SnapshotSource } from "../../../../server/snapshot/access.ts";
 import { type RootOfMember, SnapshotWriter } from "../../../../server/snapshot/file.ts";
 import { foundFromSnapshot, foundOrigin, needsFounding } from "../../../../server/snapshot/founding.ts";
 import { verifySnapshot } from "../../../../server/snapshot/verify.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../../../storage/base/contract.ts";
 import { sampled } from "../../../support/soak.ts";
-import { cluster, clusterFile, digestOf, FakeHistory, LAST } from "../../../unit/cli/snapshot/snapshot-fixture.ts";
+import {
+  cluster,
+  clusterFile,
+  digestOf,
+  FakeHistory,
+  identities,
+  LAST,
+} from "../../../unit/cli/snapshot/snapshot-fixture.ts";
 import { folderPerTest, kv, testIo } from "../../../unit/cli/streams.ts";
 
 const A = 4;
@@ -499,7 +507,16 @@ describe("kv snapshot save", () => {
     for (const replica of [0, 1, 2, 3]) {
       // Addresses are part of the cluster's genesis, so the real ports go into a separate cluster file.
       const admin = await openAdmin({
-        access: null,
+        access: new AdminAccess({
+          crypto: nodeCrypto,
+          cluster: cluster.id,
+          replica,
+          keys: () => identities[replica] as Identity,
+          nowMs: Date.now,
+          access: "local",
+          token: null,
+          knows: () => clients === "open",
+        }),
         listen: { host: "127.0.0.1", port: 0 },
         routes: {
           livez: () => ({ ok: true, checks: [] }),
