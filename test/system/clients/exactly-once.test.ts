@@ -27,7 +27,8 @@ function interruptibleNetwork(inner: Transport) {
       const channel = inner.open(member, { onFrame, onClosed: (closed) => events.onClosed(closed) });
       const send = channel.send.bind(channel);
       channel.send = (frame) => (late && member.id !== LEADER ? void late.push(() => send(frame)) : send(frame));
-      return channel;
+      // The SDK of the last release reads these fields, which the channels of its own transport have.
+      return Object.assign(channel, { encrypts: true, encrypted: true });
     },
   };
   const cut = () => {
