@@ -11,7 +11,7 @@ export class MadeFrames {
   #at = 0;
   #next = 0;
 
-  add(frame: Buffer): void {
+  add(frame: Uint8Array): void {
     let slab = this.#slabs.at(-1);
     if (!slab || this.#at + frame.length > slab.length) {
       slab = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, frame.length));

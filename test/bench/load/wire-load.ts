@@ -57,7 +57,7 @@ export interface WireResult {
 
 interface UnderWay {
   readonly dueMs: number;
-  readonly frame: Buffer | null;
+  readonly frame: Uint8Array | null;
   /** Which replicas said so, a bit for each. */
   oks: number;
   busys: number;
@@ -206,7 +206,7 @@ export class WireLoad {
     lane.session.send(frame);
   }
 
-  #put(session: WireSession, at: { readonly sequence: number; readonly ackedBelow: number }): Buffer {
+  #put(session: WireSession, at: { readonly sequence: number; readonly ackedBelow: number }): Uint8Array {
     const key = Buffer.from(`load/${Math.floor(Math.random() * this.#options.keys)}`);
     return session.put({ type: "put", key, value: this.#value, ifRevision: null }, at);
   }

@@ -1,12 +1,14 @@
 /**
  * One session of a load generator, on the wire (protocol sections 2 and 3): a connection to every replica over
- * node:net, requests encoded and authenticated once, frames of one pass of the event loop written at once, and of
- * replies only sequence and status read. So the generator costs a fraction of what it loads. It measures; it does not
- * verify: MACs of replies are not checked. Cut off, it connects again.
+ * node:net, requests encoded and authenticated once and encrypted for each, frames of one pass of the event loop
+ * written at once, and of replies only sequence and status read. So the generator costs a fraction of what it loads. It
+ * measures; it does not verify: MACs of replies are not checked. Cut off, it connects again.
  */
 import { randomBytes } from "node:crypto";
 import { connect, type Socket } from "node:net";
+import type { Channel, Transport } from "../../../client/base/ports.ts";
 import { Credentials } from "../../../client/connections/credentials.ts";
+import { encrypting } from "../../../client/transports/encryption.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -45,10 +47,10 @@ export class WireSession {
   readonly #options: WireSessionOptions;
   readonly #credentials: Credentials;
   readonly #sockets: Socket[] = [];
-  /** Positions of those that have let it in. */
-  readonly #open = new Set<number>();
+  /** By position, of those that have let it in. */
+  readonly #open = new Map<number, Channel>();
   #closed = false;
-  #queued: Buffer[] = [];
+  #queued: Uint8Array[] = [];
 
   private constructor(options: WireSessionOptions) {
     this.#options = options;
@@ -64,7 +66,7 @@ export class WireSession {
   }
 
   /** The frame of a command; `ackedBelow`: what of the session is finished. */
-  put(command: Command, { sequence, ackedBelow }: { sequence: number; ackedBelow: number }): Buffer {
+  put(command: Command, { sequence, ackedBelow }: { sequence: number; ackedBelow: number }): Uint8Array {
     const { cluster, session } = this.#options;
     const bytes = encodeRequest({
       cluster: cluster.id,
@@ -80,19 +82,23 @@ export class WireSession {
     const keys = sequence < 64 ? this.#credentials.publicKeys : null;
     const authenticator = { type: "vector", macs } as const;
     const envelope = encodeEnvelope({ view: cluster.view.id, replier: EVERYBODY, keys, authenticator });
-    return masked(encodeRequestFrame(envelope, bytes));
+    return encodeRequestFrame(envelope, bytes);
   }
 
   /** Leaves for every replica at `flush`. */
-  send(frame: Buffer): void {
+  send(frame: Uint8Array): void {
     this.#queued.push(frame);
   }
 
   flush(): void {
     if (this.#queued.length === 0) return;
-    const bytes = this.#queued.length === 1 ? (this.#queued[0] as Buffer) : Buffer.concat(this.#queued);
+    for (const [position, channel] of this.#open) {
+      const socket = this.#sockets[position] as Socket;
+      socket.cork();
+      for (const frame of this.#queued) channel.send(frame);
+      socket.uncork();
+    }
     this.#queued = [];
-    for (const position of this.#open) this.#sockets[position]?.write(bytes);
   }
 
   /** No replica lets it send anything now. */
@@ -117,15 +123,14 @@ export class WireSession {
       const timer = setTimeout(() => reject(new Error(`replica ${member.id} does not answer`)), OPEN_MS_MAX);
       const open = (): void => {
         clearTimeout(timer);
-        this.#open.add(position);
+        this.#open.set(position, channel);
         resolve();
       };
-      const frames = new FrameReader((opcode, payload) => {
-        if (opcode === PING) socket.write(masked(payload, MASKED | 0xa));
-        else if (payload[0] === REPLY) this.#onReply(position, payload);
-        else this.#greet(socket, { member, position, payload, open });
-      });
-      socket.on("data", (chunk: Buffer) => frames.push(chunk));
+      const onFrame = (payload: Uint8Array): void => {
+        if (payload[0] === REPLY) this.#onReply(position, payload);
+        else this.#greet(socket, { channel, member, position, payload, open });
+      };
+      const channel = encrypting(framesOver(socket), nodeCrypto).open(member, { onFrame, onClosed: () => {} });
       socket.on("error", reject);
       socket.on("close", () => {
         clearTimeout(timer);
@@ -151,21 +156,38 @@ export class WireSession {
     if (!this.#closed) this.#connect(member, position).catch(() => {});
   }
 
-  #greet(socket: Socket, at: { member: Member; position: number; payload: Buffer; open: () => void }): void {
+  #greet(
+    socket: Socket,
+    at: { channel: Channel; member: Member; position: number; payload: Uint8Array; open: () => void },
+  ): void {
     const frame = decodeGatewayFrame(at.payload);
     if (isRejection(frame)) socket.destroy(new Error(`replica ${at.member.id}: ${frame.code}`));
     else if (frame.type === "WELCOME") at.open();
     else if (frame.type === "HELLO") {
       const { session } = this.#options;
       const statement = { replica: at.member.id, nonce: frame.nonce, session };
-      socket.write(masked(this.#credentials.auth(at.position, statement)));
+      at.channel.send(this.#credentials.auth(at.position, statement));
     }
   }
 
-  #onReply(position: number, payload: Buffer): void {
-    const sequence = payload.readUIntBE(SEQUENCE_AT + 2, 6);
+  #onReply(position: number, payload: Uint8Array): void {
+    const sequence = Buffer.from(payload.buffer, payload.byteOffset, payload.length).readUIntBE(SEQUENCE_AT + 2, 6);
     this.#options.events.onReply(this, { position, sequence, status: payload[STATUS_AT] ?? -1 });
   }
+}
+
+/** The WebSocket's frames. The socket's owner watches it close. */
+function framesOver(socket: Socket): Transport {
+  return {
+    open(_, { onFrame }) {
+      const frames = new FrameReader((opcode, payload) => {
+        if (opcode === PING) socket.write(masked(payload, MASKED | 0xa));
+        else onFrame(payload);
+      });
+      socket.on("data", (chunk: Buffer) => frames.push(chunk));
+      return { send: (frame) => void socket.write(masked(frame)), queuedBytes: 0, close: () => void socket.destroy() };
+    },
+  };
 }
 
 /** A client's frame, masked by zeros: the bytes stay as they are. */
