@@ -75,7 +75,7 @@ test("a replaced administrator key is rejected, also after restarts and from a c
   const init = ["init", "--join", "--dir", folder, "--base-port", `${await freeBasePort(1)}`];
   expect(await cluster.kv(init)).toMatchObject({ code: 0 });
   await cluster.startOne(4, { home: folder });
-  await accepted([alice.key, bob.key], "view", "add", join(folder, "join.json"), "--yes");
+  await accepted([alice.key, bob.key], "view", "add", join(folder, "join.json"), "--name", "erin", "--yes");
   await cluster.kill(0, "SIGKILL");
   await checked();
 }, 300_000);

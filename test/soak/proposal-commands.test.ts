@@ -71,9 +71,13 @@ test("two of three administrators use kv proposals to upgrade the cluster, name 
 
   // kv warns before it voids a proposal, and each approver checks the releases.
   const early = await json("carol", "retention", "set", "--seconds", "7200", "--propose", "--valid-for", "2d");
-  expect((await good(as("alice+bob", "retention", "set", "--seconds", "9000", "--changes", "200000", "--bytes", "268435456"))).err).toContain(
-    `voids the pending proposal ${early.id.slice(0, 12)}`,
-  );
+  expect(
+    (
+      await good(
+        as("alice+bob", "retention", "set", "--seconds", "9000", "--changes", "200000", "--bytes", "268435456"),
+      )
+    ).err,
+  ).toContain(`voids the pending proposal ${early.id.slice(0, 12)}`);
   expect(await json("carol", "proposal", "show", early.id)).toMatchObject({ state: "void" });
   const upgrade = await json("alice", "view", "upgrade", "--propose");
   await cluster.kill(3, "SIGTERM");
@@ -130,7 +134,7 @@ test("two of three administrators use kv proposals to upgrade the cluster, name 
   const { entries } = await json<Log>("erin/admin", "proposal", "log");
   const replaced = entries.find(({ title }) => title.startsWith("replace replica 3 of dave"));
   expect(replaced?.signers.map(({ name }) => name).sort()).toEqual(["alice", "bob"]);
-  expect(replaced?.fields).toContainEqual({ label: "ready", value: expect.stringMatching(/^at instance/) });
+  expect(replaced?.fields).toContainEqual({ label: "new replica", value: "5" });
   const app = JSON.parse(readFileSync(at("app.pub"), "utf8")) as { id: string };
   expect((await json<{ names: object[] }>("carol", "name", "list")).names).toContainEqual({
     key: app.id,

@@ -24,10 +24,6 @@ const SINGLE: Commands = [
   "view set-administrators admin.key --threshold 1 --yes",
   "leader move 1",
 ];
-const WITH_READY: Commands = [
-  "view add new/join.json --yes --admin-key admin.key dave.key",
-  "view replace 1 new/join.json --yes",
-];
 const WITH_FIVE_MEMBERS: Commands = ["view remove 1 --yes"];
 const OF_PARTIES: Commands = [
   "client grant --key-file app.pub --read a --name dave/shop",
@@ -96,12 +92,11 @@ test.skipIf(MISSING !== null)(
     const [app, spare] = [await addClient("app"), await addClient("spare")];
     const offered = (all: Commands) => all.map((command) => command.replace("CLIENT", app));
     let files = 0;
-    const checkFiles = async (all: Commands, shown = ""): Promise<void> => {
+    const checkFiles = async (all: Commands): Promise<void> => {
       for (const command of offered(all)) {
         await kv(`${command} --sign-only ${++files}.json`);
-        const { risks, change } = await today(`sign ${files}.json --dry-run`);
+        const { risks } = await today(`sign ${files}.json --dry-run`);
         expect.soft(isStandard({ risks }), command).toBe(true);
-        expect.soft(JSON.stringify(change), command).toContain(shown);
       }
     };
     const checkProposals = async (all: Commands): Promise<void> => {
@@ -134,7 +129,6 @@ test.skipIf(MISSING !== null)(
     await kv("sign addresses.json --dry-run", compiled("cli/main"));
 
     await cluster.startOne(4, { home: join(cluster.directory, "new"), program: released.server });
-    await checkFiles(WITH_READY, "at instance");
     await kv(`view add new/join.json ${BOTH_KEYS}`);
     await checkFiles(WITH_FIVE_MEMBERS);
     await checkProposals([...WITH_FIVE_MEMBERS, "party remove dave"]);
