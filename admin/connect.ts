@@ -48,10 +48,7 @@ const ADMINISTRATION_OPTIONS: Known<SignerConnectOptions> = {
  * await administration.close();
  * ```
  */
-export const connectAdministration: {
-  // The type of a method, so that a stub may also take `AdministrationConnectOptions`.
-  call(options: SignerConnectOptions): Promise<Administration>;
-}["call"] = async (options) => {
+export async function connectAdministration(options: SignerConnectOptions): Promise<Administration> {
   checkOptions("connectAdministration", options, ADMINISTRATION_OPTIONS);
   const voters: AdministratorKey[] = [];
   for (const keys of options.administrators)
@@ -60,7 +57,7 @@ export const connectAdministration: {
   if (voters.length === 0) throw new QuorateError("NOT_ADMINISTRATOR", "administrators must have at least one key");
   const { Administration } = await import("./administration.ts");
   return await Administration.open({ timeoutMs: options.timeoutMs, voters, ...ends });
-};
+}
 
 /** Options of `connectGovernance()`. */
 export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {

@@ -9,15 +9,15 @@ import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { splitGrant } from "../../protocol/governance/party-access.ts";
-import { PROPOSAL_AHEAD_MS_MAX, type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
+import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
-import { anyBars, removalIn } from "../../protocol/governance/record.ts";
+import { bars } from "../../protocol/governance/record.ts";
 import type { Statement } from "../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
 import type { Comparison } from "../../protocol/store/store-commands.ts";
 import type { GovernanceReads } from "../reads/reads.ts";
-import { removalsIn } from "../reads/removals.ts";
+import { readRemovals } from "../reads/removals.ts";
 import { accessChangeOf } from "../review/access.ts";
 import { rangeOf } from "../review/after-steps.ts";
 import { quotedKey } from "../review/effects/phrases.ts";
@@ -48,9 +48,10 @@ export async function readDoom(
   const waiting = all
     .flatMap((own, index) => own.filter((_, at) => steps[index]?.[at]?.state === "waiting"))
     .filter(({ notAfterMs }) => notAfterMs >= sources.session.clusterMs);
+  const ofParties = new Set(all.filter((own) => own.some(({ type }) => type === "reconfigure")).flat());
   const [ofWrite, ofGrant] = await Promise.all([
     judgeWrites(sources, waiting, wait),
-    judgeGrants(sources, { statements: waiting, level }, wait),
+    judgeGrants(sources, { statements: waiting, ofParties, level }, wait),
   ]);
   const reasons = new Map(waiting.map((statement) => [statement, ofWrite(statement) ?? ofGrant(statement)]));
   if ([...reasons.values()].every((reason) => reason === null)) return null;
@@ -81,22 +82,25 @@ async function judgeWrites({ reads }: Sources, statements: readonly Statement[],
 
 async function judgeGrants(
   { crypto, reads, session }: Sources,
-  { statements, level }: { statements: readonly Statement[]; level: number },
+  { statements, ofParties, level }: { statements: readonly Statement[]; ofParties: Set<Statement>; level: number },
   wait: WaitOptions,
 ): Promise<Judge> {
   const numbers = statements.flatMap(({ type, number }) => (type === "grant" ? number : []));
   if (numbers.length === 0) return () => null;
-  const ageMs = session.clusterMs - Math.min(...numbers) / 1_000 + PROPOSAL_AHEAD_MS_MAX;
-  const { entries } = await reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMs);
-  const names = entries.some(removalIn) ? await reads.names(wait) : new Map<string, string>();
-  const removals = removalsIn(entries, { chain: session.chain, names, level });
+  const { chain, clusterMs } = session;
+  const ageMs = clusterMs - Math.min(...numbers) / 1_000;
+  const names = await reads.names(wait);
+  const removals = await readRemovals(reads, { view: chain.newest, names, level, chain, ageMs }, wait);
   return (statement) => {
     const grant = accessChangeOf(crypto, statement);
     if (grant?.type !== "grant") return null;
     const { expiresMs } = decodeGrant(splitGrant(statement.body).grant);
     if (expiresMs !== 0 && expiresMs <= session.clusterMs) return `its rights expired at ${timeText(expiresMs)}`;
-    const isBarred = (party: string): boolean => anyBars(removals, party, latin1(fromHex(grant.key)), statement.number);
+    const isBarred = (party: string): boolean =>
+      bars(removals.get(party), latin1(fromHex(grant.key)), statement.number);
+    // A change of parties gives its party a seat or an exempt client first, and a removal voids its change of the view.
+    if (ofParties.has(statement)) return null;
     const party = [grant.name, names.get(grant.key)].flatMap((name) => (name ? partyOf(name) : [])).find(isBarred);
-    return party ? `it is dated before a removal or replacement of ${party}` : null;
+    return party ? `${party} has no seat since its removal, or was replaced after this was made` : null;
   };
 }

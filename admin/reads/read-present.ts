@@ -27,11 +27,8 @@ import {
 } from "../review/present.ts";
 import { type AbsenceSources, STATUS, statusIn, statusRequestOf } from "./absence.ts";
 import type { GovernanceReads } from "./reads.ts";
-import { removalsIn } from "./removals.ts";
+import { readRemovals } from "./removals.ts";
 import { median } from "./settling.ts";
-
-/** No proposal that can still be approved is dated before an older removal. */
-const REMOVAL_AGE_MS_MAX = PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX;
 
 export type PresentSources = UsageSources & {
   readonly crypto: Crypto;
@@ -59,7 +56,8 @@ export async function readPresent(
   if (!steps.some(concernsAccess) && !steps.some(concernsHistory)) return undefined;
   const { crypto, reads } = sources;
   const access = await reads.access(wait, names);
-  const moving = rangesOfOwners(transitionOf(crypto, access.state, steps));
+  const transition = transitionOf(crypto, access.state, steps);
+  const moving = rangesOfOwners(transition);
   const written = rangesIn(steps.flatMap(operationsIn));
   // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
   const ranges = [...new Map([...written, ...moving].map((range) => [idOf(range), range])).values()];
@@ -74,14 +72,17 @@ export async function readPresent(
         steps.filter(({ type }) => type === "grant"),
       );
   const addsClient = granted.some((key) => !access.clients.some(({ id, state }) => id === key && state !== "revoked"));
-  const mayBeBarred = granted.length > 0;
-  const logAgeMs = mayRevoke ? REMOVAL_AGE_MS_MAX : Math.min(ageMs + PROPOSAL_AHEAD_MS_MAX, REMOVAL_AGE_MS_MAX);
-  const [page, usage, history, log, maxClients] = await Promise.all([
+  const mayBeBarred = mayRevoke || granted.length > 0;
+  const barredMs = mayRevoke ? PROPOSAL_VALID_MS_MAX : ageMs;
+  const [page, usage, history, log, removals, maxClients] = await Promise.all([
     isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
     concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
     steps.some(concernsHistory) ? readHistory(sources) : undefined,
-    mayRevoke || mayBeBarred || steps.some(concernsHistory)
-      ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, logAgeMs)
+    steps.some(concernsHistory)
+      ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMs + PROPOSAL_AHEAD_MS_MAX)
+      : undefined,
+    mayBeBarred
+      ? readRemovals(reads, { ...transition.after, chain: sources.known().chain, ageMs: barredMs }, wait)
       : undefined,
     addsClient ? readClientLimit(sources) : undefined,
   ]);
@@ -91,7 +92,7 @@ export async function readPresent(
     usage,
     history,
     maxClients,
-    removals: log && removalsIn(log.entries, { chain: sources.known().chain, names, level }),
+    removals,
     retentionSetMs: log?.entries.find(
       ({ statement, result }) => statement.type === "history" && result.type === "executed",
     )?.timestampMs,

@@ -1,23 +1,33 @@
 /** The removals that bar grants and names (protocol section 11, "Removing a party"). */
 
+import type { CallOptions } from "../../client/base/kv-types.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import { horizonAt, leavers, type Removal, removalIn } from "../../protocol/governance/record.ts";
+import { PROPOSAL_AHEAD_MS_MAX } from "../../protocol/governance/proposal.ts";
+import { type Removal, removalIn, seatedParties } from "../../protocol/governance/record.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import type { LogEntry } from "./reads.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { AccessState } from "../review/access-state.ts";
+import type { GovernanceReads } from "./reads.ts";
 
-/** `entries` begin with the newest. A party's departure counts as a removal without an exempt client. */
-export function removalsIn(
-  entries: readonly LogEntry[],
-  { chain, names, level }: { chain: ViewChain; names: ReadonlyMap<string, string>; level: number },
-): Removal[] {
-  const all = entries.flatMap((entry) => removalIn(entry) ?? []);
-  const newestOf = (party: string): Removal | undefined => all.find((each) => each.party === party);
-  if (level < SINCE.departures) return all.filter((each) => each === newestOf(each.party));
-  const departures = entries.flatMap(({ view, timestampMs }) => {
-    const [before, after] = view === null ? [] : [chain.of(view - 1), chain.of(view)];
-    const parties = before && after ? leavers(before, after, (key) => names.get(hex(key))) : [];
-    return parties.filter(newestOf).map((party) => ({ party, except: null, horizon: horizonAt(timestampMs) }));
-  });
-  return [...all, ...departures];
+/**
+ * Each party's last removal that can bar a statement of this age. That of a party without a seat in `state` bars
+ * everything, however old it is.
+ */
+export async function readRemovals(
+  reads: Pick<GovernanceReads, "log">,
+  state: Pick<AccessState, "view" | "names" | "level"> & { readonly chain: ViewChain; readonly ageMs: number },
+  wait: CallOptions,
+): Promise<Map<string, Removal>> {
+  const { chain, names, level } = state;
+  const partiesIn = (view: View): string[] => seatedParties(view, (key) => names.get(hex(key)));
+  const seated = partiesIn(state.view);
+  const isGone = (party: string): boolean => level >= SINCE.departures && !seated.includes(party);
+  const hasLeavers = chain.linksFrom(0).some((_, id) => partiesIn(chain.of(id) as View).some(isGone));
+  const ageMs = hasLeavers ? Infinity : state.ageMs + PROPOSAL_AHEAD_MS_MAX;
+  const { entries } = await reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMs);
+  const removals = entries.toReversed().flatMap((entry) => removalIn(entry) ?? []);
+  return new Map(
+    removals.map((each) => [each.party, isGone(each.party) ? { ...each, except: null, horizon: Infinity } : each]),
+  );
 }

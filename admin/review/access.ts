@@ -12,7 +12,7 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
-import { anyBars, type Removal, subjectOf } from "../../protocol/governance/record.ts";
+import { bars, type Removal, subjectOf } from "../../protocol/governance/record.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import type { Finding } from "./finding.ts";
 import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
@@ -59,7 +59,7 @@ export interface Reviewed {
   readonly level: number | null;
   readonly nowMs: number;
   readonly others: readonly PendingProposal[];
-  readonly present: (ClientList & { readonly removals?: readonly Removal[] | undefined }) | null | undefined;
+  readonly present: (ClientList & { readonly removals?: ReadonlyMap<string, Removal> | undefined }) | null | undefined;
 }
 
 /**
@@ -73,9 +73,13 @@ export function revokingNames(crypto: Crypto, { number, steps, before, present }
     const { key, name } = change;
     if (!present?.clients.some(({ id, state }) => id === key && state !== "revoked")) return [];
     // The party's REVOKE already shows the loss of its present clients.
-    const removals = [...(partyOfKey(before.names, key) === partyOf(name) ? [] : own), ...(present.removals ?? [])];
+    const party = partyOf(name);
+    const removals = [
+      partyOfKey(before.names, key) === party ? undefined : own.find((each) => each.party === party),
+      present.removals?.get(party),
+    ];
     const text = `${shownName(before.names.get(key), key)} loses: all rights, with any clients that it added, because step ${at + 1} is dated before a removal or replacement of ${partyOf(name)}`;
-    return anyBars(removals, partyOf(name), latin1(fromHex(key)), number + at) ? [text] : [];
+    return removals.some((removal) => bars(removal, latin1(fromHex(key)), number + at)) ? [text] : [];
   });
 }
 
@@ -91,7 +95,7 @@ export function accessWarnings(
   const hasClients = (party: string): boolean =>
     present?.clients.some(({ id, state }) => state !== "revoked" && partyOfKey(before.names, id) === party) ?? true;
   const unrevoked = partiesIn(before).filter((party) => ![...staying, ...revoked].includes(party) && hasClients(party));
-  // A removal bars every grant that is dated before its execution, unless the grant's proposal exempts its client.
+  // Unless its party loses all seats, at level 12, a REVOKE bars only earlier grants whose client is not exempt.
   const outlivesRemoval = ({ number }: Proposal, theirs: readonly AccessChange[], party: string): boolean =>
     number > nowMs * 1_000 || ((level ?? 0) < SINCE.departures && revokedParties(theirs).includes(party));
   const keeping = [

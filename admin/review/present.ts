@@ -36,7 +36,7 @@ export interface Present extends Access, Contents {
   /** When the retention was last set, if that may be after the steps were made. */
   readonly retentionSetMs?: number | undefined;
   /** Newest first. Undefined unless a step grants rights, or names an existing client. */
-  readonly removals?: readonly Removal[] | undefined;
+  readonly removals?: ReadonlyMap<string, Removal> | undefined;
 }
 
 export function concernsAccess({ type }: Step): boolean {

@@ -9,7 +9,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
-import { anyBars } from "../../protocol/governance/record.ts";
+import { bars } from "../../protocol/governance/record.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import { accessChangeOf } from "./access.ts";
 import type { AccessState } from "./access-state.ts";
@@ -56,8 +56,8 @@ function judgeGrant(
   if (expiresMs !== 0 && expiresMs <= nowMs) return `will be refused: the rights expired at ${timeText(expiresMs)}`;
   const removed = [name, state.names.get(key)]
     .flatMap((each) => (each ? partyOf(each) : []))
-    .find((party) => anyBars(present.removals ?? [], party, latin1(fromHex(key)), number));
-  if (removed) return `will be refused: it is dated before a removal or replacement of ${removed}; propose it again`;
+    .find((party) => bars(present.removals?.get(party), latin1(fromHex(key)), number));
+  if (removed) return `will be refused: ${removed} has no seat since its removal, or was replaced after this was made`;
   const own = state.clients.get(key)?.state;
   if (own !== undefined && own !== "revoked") return null;
   // Expired grants make room.

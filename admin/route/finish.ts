@@ -13,7 +13,9 @@ import { aborted, pause } from "../../client/base/cancelling.ts";
 import { levelTooLow } from "../../client/base/results.ts";
 import { followToNewest } from "../../client/session/newest-view.ts";
 import type { Session, WaitOptions } from "../../client/session/session.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { NAMED_KEY_BYTES } from "../../protocol/governance/names.ts";
 import { statementsOf } from "../../protocol/governance/proposal.ts";
 import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
@@ -41,6 +43,7 @@ import { type AskMember, readiness } from "../members/readiness.ts";
 import { hasLostNextKey, statusOf, warningsBefore } from "../reads/absence.ts";
 import { asUnknown } from "../reads/read-present.ts";
 import { type Finding, isRisk } from "../review/finding.ts";
+import { seatKeysOf } from "../review/parties.ts";
 import { requireApprovable } from "../review/review.ts";
 import { requireEverybody, requireLevelOf } from "./releases.ts";
 
@@ -113,11 +116,21 @@ export class Finisher {
     }
   }
 
-  /** Nobody can finish a change without ballots later, so a new seat's name is given first. */
+  /**
+   * The name of a seat precedes a party's rights, which depend on it. Nobody can finish a change without ballots later,
+   * so there it even precedes the seat.
+   */
   #next(): number {
-    const name = this.#statements.findIndex(({ type }, at) => type === "name" && this.#steps[at]?.state === "waiting");
-    if (name >= 0 && this.#approved.id === null && givesSeat(this.#statements)) return name;
-    return firstOf(this.#approved.proposal, this.#steps, "waiting");
+    const seats = seatKeysOf(this.#view);
+    const isEarly = this.#approved.id === null && givesSeat(this.#statements);
+    const first = firstOf(this.#approved.proposal, this.#steps, "waiting");
+    const namesSeat = ({ type, body }: Statement, at: number): boolean =>
+      type === "name" &&
+      this.#steps[at]?.state === "waiting" &&
+      (isEarly || seats.includes(hex(body.subarray(0, NAMED_KEY_BYTES))));
+    const givesRights = ["grant", "revoke"].includes(this.#statements[first]?.type ?? "");
+    const name = isEarly || givesRights ? this.#statements.findIndex(namesSeat) : -1;
+    return name >= 0 ? name : first;
   }
 
   get #view(): View {

@@ -17,7 +17,8 @@ export const FINISH: Known<FinishOptions> = {
   onProgress: true,
   force: true,
   without: true,
-  onFindings: true, shown: true,
+  onFindings: true,
+  shown: true,
 };
 const POST: Known<PostOptions> = { ...FINISH, finish: true };
 export const APPROVE: Known<ApproveOptions> = { ...POST, confirm: true };

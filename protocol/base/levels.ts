@@ -113,7 +113,7 @@ export const SINCE = {
   lockQueues: 12,
   /** No batch may hold a RECONFIGURE whose READY is older than a few minutes. */
   freshReady: 12,
-  /** A removed party keeps and gains no client through statements that were made before it left. */
+  /** A removed party keeps and gains no client while it has no seat. */
   departures: 12,
   /** A write under a `joint` rule is refused for that rule, also if the client has no right to the key. */
   jointRefusals: 12,

@@ -122,9 +122,6 @@ export const RECORD_READ = read(
   }),
 );
 
-/** The SDK of commit 77820643 asks at this path below level 7. */
-export const EARLY_RECORD_READ: typeof RECORD_READ = { ...RECORD_READ, path: "/governance/record" };
-
 const verdictSchema = union({
   /** The statement's number is still unused. */
   open: [1, {}],

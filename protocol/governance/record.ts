@@ -89,24 +89,17 @@ export interface Removal extends PartyRevocation {
 export function removalIn({ statement, result, timestampMs }: RecordEntry): Removal | null {
   const revocation = result.type === "executed" ? partyRevocationIn(statement) : null;
   if (revocation === null) return null;
-  return { horizon: Math.max(statement.number, horizonAt(timestampMs)), ...revocation };
+  const executed = Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
+  return { horizon: Math.max(statement.number, executed), ...revocation };
 }
 
-export const horizonAt = (timestampMs: number): number => Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
-
-/** The parties that lose their last administrator key between these views. */
-export function leavers(before: View, after: View, nameOf: (key: Uint8Array) => string | null | undefined): string[] {
-  const partiesOf = ({ administrators }: View): string[] =>
-    administrators.flatMap((key) => nameOf(key) ?? []).map(partyOf);
-  return [...new Set(partiesOf(before))].filter((party) => !partiesOf(after).includes(party));
+/** The parties that have a replica or an administrator key. */
+export function seatedParties(view: View, nameOf: (key: Uint8Array) => string | null | undefined): string[] {
+  const keys = [...view.members.map(({ signKey }) => signKey), ...view.administrators];
+  return [...new Set(keys.flatMap((key) => nameOf(key) ?? []).map(partyOf))];
 }
 
 /** Whether the removal also applies to a client that the statement with this number ties to its party. */
 export function bars(removal: Removal | undefined, client: Digest, number: number): boolean {
   return removal !== undefined && number <= removal.horizon && client !== removal.except;
-}
-
-/** Whether one of the removals of `party` bars the client. */
-export function anyBars(removals: readonly Removal[], party: string, client: Digest, number: number): boolean {
-  return removals.some((removal) => removal.party === party && bars(removal, client, number));
 }

@@ -12,7 +12,6 @@ import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { type Naming, partyOf } from "../../protocol/governance/names.ts";
 import {
   DATED,
-  EARLY_RECORD_READ,
   encoded,
   MANAGED_CLIENTS_READ,
   MANAGED_NAMES_READ,
@@ -146,20 +145,18 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       rules: rules?.rules ?? [],
       successors,
     })),
-    ...[RECORD_READ, EARLY_RECORD_READ].map((read) =>
-      row(read, overseer, ({ governed: { record, statements }, level }, below) => {
-        const count = Math.min(below.count, RECORD_PAGE_MAX);
-        const entries: Uint8Array[] = [];
-        let position = Math.min(below.position, record.positionOf(below.instance));
-        for (let bytes = 0; position > record.first && entries.length < count && bytes < RECORD_PAGE_BYTES; ) {
-          const entry = record.read(--position);
-          entries.push(entry);
-          bytes += entry.length;
-        }
-        const late = level < SINCE.statementRecord || statements.floor !== null;
-        return { entries, position: position > record.first ? position : null, cut: record.first > 0, late };
-      }),
-    ),
+    row(RECORD_READ, overseer, ({ governed: { record, statements }, level }, below) => {
+      const count = Math.min(below.count, RECORD_PAGE_MAX);
+      const entries: Uint8Array[] = [];
+      let position = Math.min(below.position, record.positionOf(below.instance));
+      for (let bytes = 0; position > record.first && entries.length < count && bytes < RECORD_PAGE_BYTES; ) {
+        const entry = record.read(--position);
+        entries.push(entry);
+        bytes += entry.length;
+      }
+      const late = level < SINCE.statementRecord || statements.floor !== null;
+      return { entries, position: position > record.first ? position : null, cut: record.first > 0, late };
+    }),
     row(PRESENT_READ, overseer, (executor, asked, keys) => presentPage(executor, asked, seesValues(executor, keys))),
     row(USAGE_READ, overseer, usagePage),
     row(STANDING_READ, overseer, ({ governed: { statements }, level }, asked) => ({

@@ -231,7 +231,9 @@ export class Core {
 
   /** Whether this replica's time is checked against enough other clocks to date a READY, or need not be yet. */
   get knowsTime(): boolean {
-    return this.#context.level() < SINCE.freshReady || this.#context.clocks.isCompared(this.#context.nowUs);
+    const { view, self, clocks, nowUs } = this.#context;
+    const others = view.members.some(({ id }) => id !== self) ? 1 : 0;
+    return this.#context.level() < SINCE.freshReady || clocks.isCompared(nowUs, others);
   }
 
   get elapsedTime(): ElapsedTime {

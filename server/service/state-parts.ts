@@ -20,8 +20,7 @@ import { CLIENT_TABLE_LIMITS, ClientTable } from "./clients/client-table.ts";
 import { CommandRunner } from "./command-runner.ts";
 import type { Service } from "./contract.ts";
 import type { ExecutorOptions } from "./executor-options.ts";
-import { revokeParty } from "./rights/client-access.ts";
-import { DEPARTURE_KEY, Departures } from "./rights/departures.ts";
+import { completeRemovals } from "./rights/client-access.ts";
 import { Grants } from "./rights/grants.ts";
 import { Names } from "./rights/names.ts";
 import { Parties } from "./rights/parties.ts";
@@ -109,9 +108,8 @@ export class StateParts {
       grants: this.grants,
     });
     this.space = new SpaceReports({ crypto, level, view: () => this.membership.view });
-    const departures = new Departures({ names: this.names, record: this.record });
     this.#administered = {
-      departures,
+      view: () => this.membership.view,
       administration: this.administration,
       record: this.record,
       grants: this.grants,
@@ -131,7 +129,6 @@ export class StateParts {
         (part) => [part.definition.entry, { level: part.definition.level, part }] as const,
       ),
       [VIEW_KEY, { level: FOUNDING_LEVEL, part: this.membership }],
-      [DEPARTURE_KEY, { level: SINCE.departures, part: departures }],
       [SPACE_KEY, { level: SINCE.spaceReports, part: this.space }],
       [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.level }],
     ]);
@@ -141,11 +138,8 @@ export class StateParts {
   reconfigure(batch: Batch, request: Request): Uint8Array {
     const before = this.membership.view;
     const result = this.membership.execute(batch, request);
-    const statement = this.membership.view !== before && this.level.inForce >= SINCE.departures && statementOf(request);
-    if (!statement) return result;
-    const change = { number: statement.number, timestampMs: batch.timestampMs };
-    for (const party of this.#administered.departures.after(before, this.membership.view, change))
-      revokeParty(this.#administered, party);
+    const statement = this.membership.view !== before && statementOf(request);
+    if (statement) completeRemovals(this.#administered, before, statement.number);
     return result;
   }
 }

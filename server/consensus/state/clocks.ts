@@ -58,9 +58,9 @@ export class Clocks {
     return this.#corrected.ms;
   }
 
-  /** Whether enough clocks are known to correct this one. */
-  isCompared(nowUs: number): boolean {
-    return this.#differences(0, nowUs).length >= this.#options.view.witnesses;
+  /** Whether enough clocks are known to correct this one, and at least `others` of other members. */
+  isCompared(nowUs: number, others: number): boolean {
+    return this.#differences(0, nowUs).length >= Math.max(this.#options.view.witnesses, 1 + others);
   }
 
   #differences(ownMs: number, nowUs: number): number[] {

@@ -12,17 +12,18 @@ import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { decodeNaming, encodeNaming, partyOf } from "../../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../../protocol/governance/party-access.ts";
-import { bars, nameSubject } from "../../../protocol/governance/record.ts";
+import { PROPOSAL_STEPS_MAX } from "../../../protocol/governance/proposal.ts";
+import { bars, nameSubject, seatedParties } from "../../../protocol/governance/record.ts";
 import {
   type AdministrationResult,
   administrationRefused,
   type Statement,
 } from "../../../protocol/ordering/administration.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import type { Level } from "../administration/level.ts";
 import type { StatementRecord } from "../administration/record.ts";
 import type { BatchPlace } from "../clients/client-records.ts";
-import type { Departures } from "./departures.ts";
 import { type Grants, OPEN_CLUSTER } from "./grants.ts";
 import { NAMES_FULL, type Names } from "./names.ts";
 
@@ -30,7 +31,7 @@ export interface AccessParts {
   readonly record: StatementRecord;
   readonly grants: Grants;
   readonly names: Names;
-  readonly departures: Departures;
+  view(): View;
   readonly level: Level;
   /** Called for each revoked client, to release its resources. */
   revoked(client: Digest): void;
@@ -59,15 +60,31 @@ export function executeRevoke(parts: AccessParts, statement: Statement): Adminis
   if (revocation === null) return revokeClient(parts, statement.body);
   if (parts.grants.isOpen) return administrationRefused("INVALID_ARGUMENT", OPEN_CLUSTER);
   const { party, except } = revocation;
-  const earlier = parts.record.removalOf(party);
-  // This REVOKE replaces the earlier one in the record, whose horizon must stay.
-  if (earlier && except !== null && parts.level.inForce >= SINCE.departures && bars(earlier, except, statement.number))
-    parts.departures.raise(party, earlier.horizon);
-  revokeParty(parts, party, parts.departures.hasLeft(party, statement.number) ? null : except);
+  revokeParty(parts, party, isGone(parts, party) ? null : except);
   return { type: "executed" };
 }
 
-export function revokeParty(parts: AccessParts, party: string, except: Digest | null = null): void {
+/**
+ * Call after the RECONFIGURE with this number has ended `before`. If it takes the last seat of a party whose REVOKE ran
+ * while it was pending, the steps of a rival proposal may have given that party a client since.
+ */
+export function completeRemovals(parts: AccessParts, before: View, number: number): void {
+  for (const party of partiesIn(parts, before).filter((each) => isGone(parts, each))) {
+    // In a proposal that is dated ahead, the horizon is the number of the REVOKE, which may precede this step.
+    const horizon = parts.record.removalOf(party)?.horizon ?? Number.NEGATIVE_INFINITY;
+    if (number <= horizon + PROPOSAL_STEPS_MAX) revokeParty(parts, party, null);
+  }
+}
+
+function partiesIn({ names }: AccessParts, view: View): string[] {
+  return seatedParties(view, (key) => names.get(latin1(key)));
+}
+
+function isGone(parts: AccessParts, party: string): boolean {
+  return parts.level.inForce >= SINCE.departures && !partiesIn(parts, parts.view()).includes(party);
+}
+
+function revokeParty(parts: AccessParts, party: string, except: Digest | null): void {
   for (const key of parts.names.keysOf(party)) if (key !== except) revokeClient(parts, bytesOf(key));
 }
 
@@ -94,11 +111,11 @@ function revokeClient(parts: AccessParts, id: Uint8Array): AdministrationResult 
   return result;
 }
 
-/** Whether the party of `name` was removed after the statement with this number was made. */
+/** Whether the party of `name` was removed after the statement with this number was made, or has not returned. */
 function isBarred(
-  { record, departures }: AccessParts,
+  parts: AccessParts,
   { client, name, number }: { client: Digest; name: string | null; number: number },
 ): boolean {
-  const removal = name === null ? undefined : record.removalOf(partyOf(name));
-  return removal !== undefined && (bars(removal, client, number) || departures.hasLeft(removal.party, number));
+  const removal = name === null ? undefined : parts.record.removalOf(partyOf(name));
+  return removal !== undefined && (bars(removal, client, number) || isGone(parts, removal.party));
 }

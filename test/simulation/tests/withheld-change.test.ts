@@ -63,15 +63,18 @@ it.each([
   },
 );
 
-it("a joining replica corrects its clock, and does not know the time while it hears no member", async () => {
-  const world = new FaultFreeWorld({ joining: 1 });
-  const [member, joiner] = [world.machines[0], world.machines[4]] as [Machine, Machine];
-  joiner.skewMs = 86_400_000;
-  await world.play(10, () => world.connect("reader", 0));
-  await world.run({ untilUs: world.nowUs + 30 * SECOND_US });
-  expect(joiner.replica?.core.knowsTime).toBe(true);
-  expect(Math.abs((joiner.replica?.core.time.nowMs ?? 0) - member.wallMs)).toBeLessThan(5_000);
-  for (const machine of world.machines.slice(0, 4)) machine.crash({ keep: "all", linger: false });
-  await world.run({ untilUs: world.nowUs + 15 * SECOND_US });
-  expect(joiner.replica?.core.knowsTime).toBe(false);
-});
+it.each([4, 1])(
+  "a replica that joins %d corrects its clock, and does not know the time while it hears no member",
+  async (replicas) => {
+    const world = new FaultFreeWorld({ joining: 1, n: replicas, f: Math.floor(replicas / 4) });
+    const [member, joiner] = [world.machines[0], world.machines[replicas]] as [Machine, Machine];
+    joiner.skewMs = 86_400_000;
+    await world.play(10, () => world.connect("reader", 0));
+    await world.run({ untilUs: world.nowUs + 30 * SECOND_US });
+    expect(joiner.replica?.core.knowsTime).toBe(true);
+    expect(Math.abs((joiner.replica?.core.time.nowMs ?? 0) - member.wallMs)).toBeLessThan(5_000);
+    for (const machine of world.machines.slice(0, replicas)) machine.crash({ keep: "all", linger: false });
+    await world.run({ untilUs: world.nowUs + 15 * SECOND_US });
+    expect(joiner.replica?.core.knowsTime).toBe(false);
+  },
+);

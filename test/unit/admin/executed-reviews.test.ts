@@ -229,7 +229,11 @@ async function compare(random: Random, cluster: Shared, changesView: boolean): P
   const isVoid = (await reads.standing(statements)).statements.some(({ state }) => state !== "open");
   if (isVoid || review.refusals.length > 0 || !isStandard(review)) return null;
   const [screen, before] = [screenLines(review).join("\n"), await readState(cluster)];
-  for (const [at, statement] of statements.entries()) {
+  // Like the route, name a new replica directly after its join.
+  const order = [...statements.entries()];
+  const named = statements.findIndex(({ type }) => type === "name");
+  if (statements[0]?.type === "invite" && named > 0) order.splice(2, 0, ...order.splice(named, 1));
+  for (const [at, statement] of order) {
     if (statement.type === "invite") continue;
     const { type, message } = execute(cluster, statement, statement.number);
     if (type === "executed") expect(screen).not.toContain(`step ${at + 1} will be refused`);

@@ -20,9 +20,7 @@ const orders = <T>(items: readonly T[]): T[][] =>
     ? [[]]
     : items.flatMap((item, at) => orders(items.toSpliced(at, 1)).map((rest) => [item, ...rest]));
 
-/** A removal of dave, and a later proposal in which dave replaces himself. */
-async function rivals(level: number, parties = new NamedParties(level)) {
-  const removal = await parties.propose(REMOVAL);
+async function stepsOfDave(parties: NamedParties, leaves: string | null) {
   const client = newIdentity(crypto);
   const member = parties.keys.newMember(4);
   const joins = {
@@ -32,8 +30,15 @@ async function rivals(level: number, parties = new NamedParties(level)) {
     client: clientIdOf(crypto, client),
     grant: partyGrant({ name: "dave", client }, "own"),
   };
+  const { level } = parties.bench.executor;
   const context = { view: parties.view, level, names: await parties.client().reads.names(), isOpen: false };
-  const renewal = statementsOf(parties.proposal(partySteps(crypto, context, { leaves: "dave", joins })));
+  return partySteps(crypto, context, { leaves, joins });
+}
+
+/** A removal of dave, and a later proposal in which dave replaces himself. */
+async function rivals(level: number, parties = new NamedParties(level)) {
+  const removal = await parties.propose(REMOVAL);
+  const renewal = statementsOf(parties.proposal(await stepsOfDave(parties, "dave")));
   const clients = async () =>
     (await parties.client().reads.clients()).clients.filter(({ state }) => state === "granted");
   return { parties, removal: statementsOf(removal), renewal, clients };
@@ -59,7 +64,7 @@ it("at level 11, they still do, because its logs must replay", async () => {
   expect(await clientsAfter(11, [0, 1, 2, 3])).toBe(1);
 });
 
-it("a grant that was proposed after an early REVOKE does not outlive the removal, but a later one works", async () => {
+it("a grant that was proposed after an early REVOKE does not outlive the removal, and neither does a later one", async () => {
   const { parties, removal, clients } = await rivals(12);
   const [revoke, leave] = removal as [Statement, Statement];
   parties.send(revoke, THREE);
@@ -73,8 +78,11 @@ it("a grant that was proposed after an early REVOKE does not outlive the removal
   parties.send(leave, THREE);
   expect(await parties.info(proposal)).toMatchObject({ state: "void" });
   expect(parties.send(grant as Statement, THREE)).toBe("refused");
-  parties.change(GRANT);
-  expect(await clients()).toHaveLength(1);
+  parties.nowMs += 86_400_000;
+  const later = await parties.approved(parties.proposal(GRANT), [0]);
+  expect(await parties.info(later)).toMatchObject({ state: "void" });
+  expect(parties.send(statementsOf(later)[0] as Statement, THREE)).toBe("refused");
+  expect(await clients()).toEqual([]);
 });
 
 function withoutDavesKey(): NamedParties {
@@ -108,15 +116,32 @@ it("a party without an administrator key can replace itself", async () => {
   expect(await clients()).toHaveLength(1);
 });
 
-it("the departure of another party does not bar a grant", async () => {
+it("in no order do they leave a client to a party without an administrator key", async () => {
+  for (const order of orders([0, 1, 2, 3])) {
+    const { parties, removal, renewal, clients } = await rivals(12, withoutDavesKey());
+    const isRights = ({ type }: Statement): boolean => type === "revoke" || type === "grant";
+    const groups = [
+      removal.filter((step) => !isRights(step)),
+      ...[...removal, ...renewal].filter(isRights).map((step) => [step]),
+    ];
+    for (const step of order.flatMap((at) => groups[at] as Statement[])) {
+      parties.nowMs += 1_000;
+      parties.send(step, THREE);
+    }
+    expect(await clients(), order.join()).toEqual([]);
+  }
+});
+
+it("a removed party can return with a client", async () => {
   const parties = new NamedParties();
   await parties.finish(await parties.propose(REMOVAL));
-  parties.nowMs += 86_400_000;
-  const grant = await parties.approved(parties.proposal({ ...GRANT, keys: publicKeysBytes(newIdentity(crypto)) }), [0]);
   parties.nowMs += 1_000;
-  parties.change({ type: "administrators", keys: [0, 1].map((at) => parties.administrator(at).signKey), threshold: 2 });
-  expect(await parties.info(grant)).toMatchObject({ state: "pending" });
-  expect(parties.send(statementsOf(grant)[0] as Statement, [0, 1])).toBe("executed");
+  parties.joining.add(4);
+  const returning = await parties.approved(parties.proposal(await stepsOfDave(parties, null)), [0]);
+  expect(await parties.info(returning)).toMatchObject({ state: "pending" });
+  expect(await parties.reviewText(returning)).not.toContain("will be refused");
+  await parties.finish(await parties.approved(returning, [1, 2]));
+  expect((await parties.client().reads.clients()).clients.filter(({ state }) => state === "granted")).toHaveLength(1);
 });
 
 it("a party that replaces itself keeps its new client", async () => {
