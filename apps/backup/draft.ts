@@ -10,14 +10,9 @@ import { encodeLink, type ViewChain } from "../../protocol/membership/view-chain
 import { type ChunkSummary, encodeManifest } from "../../protocol/ordering/image.ts";
 import { imageHeaderSchema } from "../../protocol/ordering/messages.ts";
 import { reasonOf } from "../../server/recovery/reasons.ts";
-import { type ChunkPlacer, readAt, SnapshotWriter } from "../../server/snapshot/file.ts";
+import { type ChunkPlacer, type Extent, readChunkAt, SnapshotWriter } from "../../server/snapshot/file.ts";
 import { PlanFailed } from "./failures.ts";
 import type { Plan } from "./plan.ts";
-
-interface Extent {
-  readonly position: number;
-  readonly length: number;
-}
 
 export class Draft {
   readonly #path: string;
@@ -72,7 +67,7 @@ export class Draft {
   async #moveChunks(from: string, chunks: ReadonlyMap<Digest, Extent>): Promise<void> {
     const file = await open(from, "r");
     try {
-      for (const [digest, extent] of chunks) await this.addChunk(digest, await readAt(file, extent));
+      for (const [digest, extent] of chunks) await this.addChunk(digest, await readChunkAt(file, extent, digest));
     } finally {
       await file.close();
     }

@@ -1,6 +1,6 @@
 /**
  * Saves a snapshot of a running cluster into one file (docs/internals/snapshot-format.md, "Saving"). A save succeeds
- * only after the whole file has passed the checks of `kv snapshot verify`. Until then, data from fewer than W members
+ * only after the whole file has passed the checks of `kv snapshot verify`, its chunks as they arrive. Until then, data from fewer than W members
  * can end only one plan.
  */
 import { rename } from "node:fs/promises";
@@ -16,6 +16,7 @@ import { SILENCE_US } from "../../server/recovery/answer-timeout.ts";
 import { Patience } from "../../server/recovery/patience.ts";
 import { Heap } from "../../server/replica/heap.ts";
 import {
+  confirmWritten,
   type SnapshotSummary,
   type VerifiedSnapshot,
   type VerifyProgress,
@@ -162,8 +163,7 @@ class Save {
     for (;;) {
       const plan = await this.#findPlan();
       try {
-        await this.#download(plan);
-        return await this.#verify(plan);
+        return await this.#verify(plan, await this.#download(plan));
       } catch (error) {
         await this.#draft.abandon();
         if (error instanceof PlanFailed) this.#chargeDownload(plan.donor, error);
@@ -184,7 +184,8 @@ class Save {
     }
   }
 
-  async #download(plan: Plan): Promise<void> {
+  /** Returns the SHA-256 of what was written. */
+  async #download(plan: Plan): Promise<Uint8Array> {
     const { chain, poll, failures } = this.#search;
     const draft = this.#draft;
     const sources = { chain, poll, failures, patience: this.#patience };
@@ -193,7 +194,7 @@ class Save {
     await checkpoint.run();
     await new LogDownload(download, checkpoint.investedUs).run();
     await draft.writer.addRoots(plan.roots);
-    await draft.writer.finish();
+    return await draft.writer.finish();
   }
 
   /** Only a terminal shows the phases, so a long download also says how far it is, at growing intervals. */
@@ -210,17 +211,21 @@ class Save {
     };
   }
 
-  async #verify({ donor, header, end }: Plan): Promise<Verified> {
+  async #verify({ donor, header, end }: Plan, sha256: Uint8Array): Promise<Verified> {
     const { crypto, path, clusterFile, onPhase } = this.#options;
     onPhase({ phase: "verifying", share: null, bytes: header.bytes, donor });
-    // With a log, the entries are loaded before anybody has confirmed them, and false ones could exhaust the heap.
-    const heap = end > header.instance ? new Heap() : null;
-    const options = { file: path, crypto, clusterFile, scratchParent: dirname(path), fits: heap?.require };
     const onProgress = ({ step, share }: VerifyProgress): void =>
       onPhase({ phase: "verifying", step, share, bytes: header.bytes, donor });
-    const { summary, endsView, state } = await verifySnapshot({ ...options, onProgress })
+    const options = { file: path, crypto, clusterFile, scratchParent: dirname(path), onProgress };
+    if (end === header.instance) {
+      const { summary, endsView } = await confirmWritten(options, sha256);
+      return { summary, endsView };
+    }
+    // With a log, the entries are loaded before anybody has confirmed them, and false ones could exhaust the heap.
+    const heap = new Heap();
+    const { summary, endsView, state } = await verifySnapshot({ ...options, fits: heap.require })
       .catch(explainMemory)
-      .finally(() => heap?.close());
+      .finally(() => heap.close());
     await state.close();
     return { summary, endsView };
   }

@@ -4,7 +4,7 @@ import { Rendezvous } from "../../server/recovery/rendezvous.ts";
 import type { CheckedOffer } from "./plan.ts";
 
 /** The pause between two rounds of offers is this share of the time waited so far, within these bounds. */
-const PAUSE = { share: 0.1, msMin: 100, msMax: 2_000 };
+const PAUSE = { share: 0.1, msMin: 25, msMax: 2_000 };
 /** A plan with a log is put off for at most this long if the members take no new checkpoints. */
 const RENDEZVOUS_MS_MAX = 5_000;
 /** A cluster that has decided nothing for this long will not prove its last batch by itself. */

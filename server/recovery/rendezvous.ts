@@ -15,6 +15,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 /** The request must reach every member before the instance does, so the lead is a multiple of one sample's progress. */
 const LEAD_TIMES = 3;
 const GRACE_US_MIN = 1_000_000;
+const ROOTS_US_MIN = 100_000;
 
 export class Rendezvous {
   /** The instance to ask for; 0 until the cluster's pace is known. */
@@ -53,7 +54,8 @@ export class Rendezvous {
     const graceUs = Math.max(GRACE_US_MIN, nowUs - (this.#startedUs ?? nowUs));
     this.#endsUs = Math.min(this.#endsUs, nowUs + graceUs);
     // The roots that make a checkpoint common are verified a moment after their offer.
-    if (done.length === offers.length) this.#endsUs = Math.min(this.#endsUs, nowUs + this.#sampleUs);
+    if (done.length === offers.length)
+      this.#endsUs = Math.min(this.#endsUs, nowUs + Math.max(ROOTS_US_MIN, this.#sampleUs));
     return nowUs >= this.#endsUs;
   }
 }

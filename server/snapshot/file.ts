@@ -4,6 +4,7 @@
  */
 
 import { createHash, type Hash } from "node:crypto";
+import { readSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { syncFile } from "../../platform/sync.ts";
 import { systemCause } from "../../platform/system-cause.ts";
@@ -54,6 +55,9 @@ export interface SnapshotRecord {
   readonly bytes: Uint8Array;
 }
 
+/** `position` is that of its bytes in the file. */
+export type PlacedRecord = SnapshotRecord & { readonly position: number };
+
 /** A member's signature on `rootStatement` for a root of its own state. */
 export interface RootOfMember {
   readonly replica: number;
@@ -88,11 +92,13 @@ function recordHeader(kind: Kind, length: number): Uint8Array {
   return new Writer(RECORD_HEADER_BYTES).u8(codeOf(kind)).u32(length).finish();
 }
 
+export interface Extent {
+  readonly position: number;
+  readonly length: number;
+}
+
 /** @throws QuorateError SNAPSHOT_INVALID if the file ends earlier */
-export async function readAt(
-  file: FileHandle,
-  { position, length }: { position: number; length: number },
-): Promise<Buffer> {
+async function readAt(file: FileHandle, { position, length }: Extent): Promise<Buffer> {
   const buffer = Buffer.allocUnsafe(length);
   for (let at = 0; at < length; ) {
     const { bytesRead } = await file.read(buffer, at, length - at, position + at);
@@ -100,6 +106,13 @@ export async function readAt(
     at += bytesRead;
   }
   return buffer;
+}
+
+/** Reads back a chunk that this process has written. @throws QuorateError SNAPSHOT_INVALID */
+export async function readChunkAt(file: FileHandle, extent: Extent, digest: Digest): Promise<Buffer> {
+  const chunk = await readAt(file, extent);
+  if (createHash("sha256").update(chunk).digest("binary") === digest) return chunk;
+  throw snapshotInvalid(`the chunk at byte ${extent.position} was damaged on this machine's disk`);
 }
 
 /** Resolves to the position of the chunk's bytes in the file. */
@@ -137,8 +150,8 @@ export class SnapshotWriter {
       positions.set(digest, end);
       end += RECORD_HEADER_BYTES + bytes;
     }
-    /** The lengths of the records after a gap, by position. They are hashed when the gap has closed. */
-    const early = new Map<number, number>();
+    /** The chunks after a gap, by the position of their record. They are hashed when the gap has closed. */
+    const early = new Map<number, ChunkSummary>();
     return async (digest, chunk) => {
       const position = positions.get(digest);
       assert(position !== undefined, "only reserved chunks are placed");
@@ -146,11 +159,12 @@ export class SnapshotWriter {
       else {
         await this.#writeAt(position, recordHeader("chunk", chunk.length));
         await this.#writeAt(position + RECORD_HEADER_BYTES, chunk);
-        early.set(position, RECORD_HEADER_BYTES + chunk.length);
+        early.set(position, { digest, bytes: chunk.length });
       }
-      for (let length = early.get(this.#bytes); length; length = early.get(this.#bytes)) {
-        this.#hash.update(await readAt(this.#file, { position: this.#bytes, length }));
-        this.#bytes += length;
+      for (let next = early.get(this.#bytes); next; next = early.get(this.#bytes)) {
+        const extent = { position: this.#bytes + RECORD_HEADER_BYTES, length: next.bytes };
+        this.#hash.update(recordHeader("chunk", next.bytes)).update(await readChunkAt(this.#file, extent, next.digest));
+        this.#bytes = extent.position + extent.length;
       }
       return position + RECORD_HEADER_BYTES;
     };
@@ -160,11 +174,12 @@ export class SnapshotWriter {
     await this.#record("roots", encode(rootsSchema, [...roots]));
   }
 
-  /** Writes the end record. Resolves when the whole file is on disk. */
-  async finish(): Promise<void> {
+  /** Writes the end record. Resolves when the whole file is on disk, to the SHA-256 that it should have. */
+  async finish(): Promise<Uint8Array> {
     await this.#record("end", this.#hash.copy().digest());
     await syncFile(this.#file);
     await this.#file.close();
+    return this.#hash.digest();
   }
 
   async abort(): Promise<void> {
@@ -221,7 +236,7 @@ export class SnapshotReader {
   }
 
   /** Always reads from the start. Returns the SHA-256 of the whole file. @throws QuorateError SNAPSHOT_INVALID */
-  async *records(): AsyncGenerator<SnapshotRecord, Uint8Array> {
+  async *records(): AsyncGenerator<PlacedRecord, Uint8Array> {
     this.#position = 0;
     const hash = createHash("sha256");
     this.#hash = hash;
@@ -232,7 +247,7 @@ export class SnapshotReader {
       const { kind, value, index } = await this.#record(previous);
       previous = index;
       if (kind !== "end") {
-        yield { kind, bytes: value };
+        yield { kind, bytes: value, position: this.#position - value.length };
         continue;
       }
       if (!sameBytes(value, before)) throw snapshotInvalid("its digest does not match its contents");
@@ -252,6 +267,13 @@ export class SnapshotReader {
     for (let next = await this.#record(0); next.kind !== "end"; next = await this.#record(next.index)) {
       yield { kind: next.kind, bytes: next.value };
     }
+  }
+
+  /** @throws QuorateError SNAPSHOT_INVALID */
+  readSync({ position, length }: Extent): Buffer {
+    const buffer = Buffer.allocUnsafe(length);
+    if (readSync(this.#file.fd, buffer, 0, length, position) < length) throw snapshotInvalid("it is truncated");
+    return buffer;
   }
 
   async close(): Promise<void> {

@@ -23,6 +23,7 @@ import {
 import { imageHeaderSchema } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import {
+  type PlacedRecord,
   type RootOfMember,
   rootsSchema,
   type SnapshotReader,
@@ -69,7 +70,7 @@ const BROKEN_CHAIN = "its view links do not form a chain";
 export async function readFrame(
   reader: SnapshotReader,
   options: FrameOptions,
-  onRead: (bytes: number) => void,
+  onRead: (record: PlacedRecord) => void,
 ): Promise<Frame> {
   const { crypto } = options;
   const found = new Map<string, Uint8Array>();
@@ -78,7 +79,7 @@ export async function readFrame(
   let next = await records.next();
   for (; !next.done; next = await records.next()) {
     const { kind, bytes } = next.value;
-    onRead(bytes.length);
+    onRead(next.value);
     // Reject invalid links early, so that millions of empty records cannot exhaust memory.
     if (kind === "link" && isRejection(decodeLink(bytes))) throw snapshotInvalid(BROKEN_CHAIN);
     if (kind === "link") links.push(bytes);

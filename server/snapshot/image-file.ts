@@ -71,7 +71,8 @@ export class ImageFile {
   }
 }
 
-function findValue(key: string, block: Buffer, length: number): Uint8Array | undefined {
+/** `block` has whole entries of a chunk. */
+export function findValue(key: string, block: Buffer, length: number): Uint8Array | undefined {
   for (let at = 0; at < length; ) {
     const keyBytes = readU32(block, at);
     const keyAt = at + LENGTH_BYTES;

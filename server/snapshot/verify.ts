@@ -8,7 +8,7 @@
  * A salvaged file passes without that proof, so every caller must look at the `standing`.
  */
 
-import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { ClusterFile, ClusterOrigin } from "../../protocol/membership/cluster.ts";
@@ -16,11 +16,12 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeChunk, type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import { type Certificate, decodeMessage } from "../../protocol/ordering/messages.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { ForeignState, UnusableState } from "../foreign/foreign-state.ts";
+import { ForeignState, type ForeignStore, UnusableState } from "../foreign/foreign-state.ts";
 import { Confirmers } from "../recovery/confirmers.ts";
 import type { Executor } from "../service/executor.ts";
 import { KvService } from "../service/kv-service.ts";
 import { SERVICE_SPACE } from "../service/state.ts";
+import { ChunksInPlace } from "./chunks-in-place.ts";
 import type { SnapshotContents } from "./contents.ts";
 import { SnapshotReader, snapshotInvalid } from "./file.ts";
 import { type Frame, type FrameOptions, orInvalid, readFrame } from "./frame.ts";
@@ -107,26 +108,54 @@ export interface VerifiedSnapshot {
  * the entries of another service than the key-value store. If too few roots match, `detail.differing` lists the members
  * with other roots. If a batch of the log cannot be executed, `detail.throwing` is its instance.
  */
-export async function verifySnapshot(options: SnapshotOptions): Promise<VerifiedSnapshot> {
-  const reader = await SnapshotReader.open(options.file);
-  try {
-    const frame = await readFrame(reader, options, beginStep(options, "reading"));
+export function verifySnapshot(options: SnapshotOptions): Promise<VerifiedSnapshot> {
+  return withReader(options, async (reader) => {
+    const advance = beginStep(options, "reading");
+    const frame = await readFrame(reader, options, ({ bytes }) => advance(bytes.length));
     const state = await ScratchState.open(options.scratchParent);
     try {
-      return await new Replay(options, frame, state).run(reader);
+      const replay = new Replay(options, frame, state.asStoreAt(frame.header));
+      await replay.run(reader, state);
+      return { ...(await replay.conclude()), state };
     } catch (error) {
       await state.close();
-      throw error instanceof UnusableState ? explainUnusable(error) : error;
+      throw error;
     }
-  } catch (cause) {
+  });
+}
+
+/**
+ * Like `verifySnapshot`, for a file without a log that this process has written from verified chunks. It checks that
+ * the file has the `sha256` of what was written, and that W members have signed its root, and then loads the keys.
+ */
+export function confirmWritten(options: SnapshotOptions, sha256: Uint8Array): Promise<Conclusion> {
+  return withReader(options, async (reader) => {
+    const [advance, chunks] = [beginStep(options, "reading"), new ChunksInPlace(reader)];
+    const frame = await readFrame(reader, options, (record) => {
+      advance(record.bytes.length);
+      chunks.add(record);
+    });
+    if (!sameBytes(frame.sha256, sha256)) throw snapshotInvalid("it differs from what was written");
+    return await new Replay(options, frame, chunks.asStoreAt(frame.header)).conclude();
+  });
+}
+
+async function withReader<T>({ file }: SnapshotOptions, use: (reader: SnapshotReader) => Promise<T>): Promise<T> {
+  const reader = await SnapshotReader.open(file);
+  try {
+    return await use(reader);
+  } catch (error) {
+    const cause = error instanceof UnusableState ? explainUnusable(error) : error;
     if (cause instanceof QuorateError && cause.code === "SNAPSHOT_INVALID") {
-      throw new QuorateError("SNAPSHOT_INVALID", `snapshot ${options.file}: ${cause.message}`, cause.detail, cause);
+      throw new QuorateError("SNAPSHOT_INVALID", `snapshot ${file}: ${cause.message}`, cause.detail, cause);
     }
     throw cause;
   } finally {
     await reader.close();
   }
 }
+
+type Conclusion = Omit<VerifiedSnapshot, "state">;
 
 interface Verdict {
   readonly standing: Standing;
@@ -137,7 +166,6 @@ interface Verdict {
 class Replay {
   readonly #options: SnapshotOptions;
   readonly #frame: Frame;
-  readonly #state: ScratchState;
   readonly #foreign: ForeignState;
   readonly #confirmers: Confirmers;
   /** The service of the newest executor. */
@@ -151,12 +179,11 @@ class Replay {
   /** Reports the work of `#foreign`. */
   #advance: (bytes: number) => void;
 
-  constructor(options: SnapshotOptions, frame: Frame, state: ScratchState) {
+  constructor(options: SnapshotOptions, frame: Frame, store: ForeignStore) {
     const { crypto, fits } = options;
     const { cluster, chain, header, roots } = frame;
     this.#options = options;
     this.#frame = frame;
-    this.#state = state;
     this.#header = header;
     this.#executed = header;
     const service = (...given: ConstructorParameters<typeof KvService>): KvService => {
@@ -166,7 +193,7 @@ class Replay {
     this.#advance = beginStep(options, "replaying the log");
     const pace = async (bytes: number): Promise<void> => this.#advance(bytes);
     // No cache, because a founding or an export reads each value once.
-    this.#foreign = new ForeignState(state.asStoreAt(header), {
+    this.#foreign = new ForeignState(store, {
       crypto,
       cluster,
       service,
@@ -180,28 +207,32 @@ class Replay {
     this.#confirmers.add(header.instance, frame.root);
   }
 
-  async run(reader: SnapshotReader): Promise<VerifiedSnapshot> {
+  async run(reader: SnapshotReader, state: ScratchState): Promise<void> {
     const advance = beginStep(this.#options, "checking chunks", this.#header.bytes);
     // The manifest authenticates the chunks, and certificates the log.
     for await (const { kind, bytes } of reader.reread()) {
       if (kind === "chunk") {
-        await this.#chunk(bytes);
+        await this.#chunk(bytes, state);
         advance(bytes.length);
       } else if (kind === "history") await this.#segment(bytes);
     }
     this.#requireAllChunks();
     // A salvage with a base has log beyond its last signed root.
     if (this.#header.instance !== this.#executed.instance) await this.#compare();
+  }
+
+  /** Requires the signed roots, and loads the keys. */
+  async conclude(): Promise<Conclusion> {
     const verdict = this.#standing();
     this.#advance = beginStep(this.#options, "loading keys", this.#header.bytes);
     return await this.#foreign.inspect((executor) => {
       const contents = this.#contents(executor);
       const summary = this.#judged(executor, contents, verdict);
-      return { summary, contents, endsView: executor.view.id > summary.view.id, state: this.#state };
+      return { summary, contents, endsView: executor.view.id > summary.view.id };
     });
   }
 
-  async #chunk(bytes: Uint8Array): Promise<void> {
+  async #chunk(bytes: Uint8Array, state: ScratchState): Promise<void> {
     const { manifest } = this.#frame;
     const index = this.#chunks++;
     const place = `chunk ${index + 1} of ${manifest.length}`;
@@ -211,7 +242,7 @@ class Replay {
     const entries = orInvalid(place, () => decodeChunk(bytes));
     if (index > 0 && (entries[0]?.[0] ?? "") <= this.#lastKey) throw snapshotInvalid(`${place} is out of order`);
     this.#lastKey = entries.at(-1)?.[0] ?? "";
-    await this.#state.append(bytes, entries);
+    await state.append(bytes, entries);
     // The scratch state keeps some keys of each chunk in the heap.
     this.#options.fits?.();
   }
