@@ -116,8 +116,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: a replica sends no PROOF to a peer that cannot encrypt",
     foundBy: "test/unit/network/links/vocabulary.test.ts",
     file: "server/network/links/vocabulary.ts",
-    find: '[...numbersOf(REQUIRED_VOCABULARY), ...FEATURES].every(inBoth)',
-    replace: 'numbersOf(REQUIRED_VOCABULARY).every(inBoth)',
+    find: "[...numbersOf(REQUIRED_VOCABULARY), ...FEATURES].every(inBoth)",
+    replace: "numbersOf(REQUIRED_VOCABULARY).every(inBoth)",
   },
   {
     name: "gateway-handshake-covers-no-hello",
@@ -152,8 +152,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: a client sends nothing to a gateway that cannot encrypt",
     foundBy: "test/unit/client/transports/encryption.test.ts",
     file: "client/transports/encryption.ts",
-    find: '(!encryptsIn(this.#crypto, hello.cluster, hello.nonce))',
-    replace: '(false)',
+    find: "(!encryptsIn(this.#crypto, hello.cluster, hello.nonce))",
+    replace: "(false)",
   },
   {
     name: "handshake-outlives-its-key",
@@ -171,7 +171,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/component/network/gateway/gateway.test.ts",
     file: "server/network/gateway/client-session.ts",
     find: '!this.encryption.begun && frameTypeOf(bytes) === "AUTH"',
-    replace: 'false',
+    replace: "false",
   },
   {
     name: "encryption-rule-forgotten",
@@ -188,8 +188,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: no part of a snapshot is sent without encryption",
     foundBy: "test/component/network/admin/admin.test.ts",
     file: "server/network/admin/admin-access.ts",
-    find: 'request.sealed ? null : SEAL',
-    replace: 'null',
+    find: "request.sealed ? null : SEAL",
+    replace: "null",
   },
   {
     name: "status-for-everybody",
