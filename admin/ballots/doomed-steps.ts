@@ -7,7 +7,6 @@ import { timeText } from "../../client/base/text.ts";
 import type { Session, WaitOptions } from "../../client/session/session.ts";
 import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { partyOf } from "../../protocol/governance/names.ts";
 import { splitGrant } from "../../protocol/governance/party-access.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
@@ -18,7 +17,7 @@ import { rangeText } from "../../protocol/store/refusal-text.ts";
 import type { Comparison } from "../../protocol/store/store-commands.ts";
 import type { GovernanceReads } from "../reads/reads.ts";
 import { readRemovals } from "../reads/removals.ts";
-import { accessChangeOf } from "../review/access.ts";
+import { accessChangeOf, grantedParties, revokedParties } from "../review/access.ts";
 import { rangeOf } from "../review/after-steps.ts";
 import { quotedKey } from "../review/effects/phrases.ts";
 import { idOf, jointWriteIn, listOutdated } from "../review/present.ts";
@@ -48,10 +47,10 @@ export async function readDoom(
   const waiting = all
     .flatMap((own, index) => own.filter((_, at) => steps[index]?.[at]?.state === "waiting"))
     .filter(({ notAfterMs }) => notAfterMs >= sources.session.clusterMs);
-  const ofParties = new Set(all.filter((own) => own.some(({ type }) => type === "reconfigure")).flat());
+  const siblings = new Map(all.flatMap((own) => own.map((statement) => [statement, own])));
   const [ofWrite, ofGrant] = await Promise.all([
     judgeWrites(sources, waiting, wait),
-    judgeGrants(sources, { statements: waiting, ofParties, level }, wait),
+    judgeGrants(sources, { statements: waiting, siblings, level }, wait),
   ]);
   const reasons = new Map(waiting.map((statement) => [statement, ofWrite(statement) ?? ofGrant(statement)]));
   if ([...reasons.values()].every((reason) => reason === null)) return null;
@@ -80,9 +79,16 @@ async function judgeWrites({ reads }: Sources, statements: readonly Statement[],
   };
 }
 
+interface Waiting {
+  readonly statements: readonly Statement[];
+  /** All steps of each statement's proposal. */
+  readonly siblings: ReadonlyMap<Statement, readonly Statement[]>;
+  readonly level: number;
+}
+
 async function judgeGrants(
   { crypto, reads, session }: Sources,
-  { statements, ofParties, level }: { statements: readonly Statement[]; ofParties: Set<Statement>; level: number },
+  { statements, siblings, level }: Waiting,
   wait: WaitOptions,
 ): Promise<Judge> {
   const numbers = statements.flatMap(({ type, number }) => (type === "grant" ? number : []));
@@ -90,17 +96,21 @@ async function judgeGrants(
   const { chain, clusterMs } = session;
   const ageMs = clusterMs - Math.min(...numbers) / 1_000;
   const names = await reads.names(wait);
-  const removals = await readRemovals(reads, { view: chain.newest, names, level, chain, ageMs }, wait);
+  const granted = grantedParties(crypto, statements, names);
+  const removals = await readRemovals(reads, { view: chain.newest, names, level, chain, ageMs, granted }, wait);
   return (statement) => {
     const grant = accessChangeOf(crypto, statement);
     if (grant?.type !== "grant") return null;
     const { expiresMs } = decodeGrant(splitGrant(statement.body).grant);
     if (expiresMs !== 0 && expiresMs <= session.clusterMs) return `its rights expired at ${timeText(expiresMs)}`;
-    const isBarred = (party: string): boolean =>
-      bars(removals.get(party), latin1(fromHex(grant.key)), statement.number);
-    // A change of parties gives its party a seat or an exempt client first, and a removal voids its change of the view.
-    if (ofParties.has(statement)) return null;
-    const party = [grant.name, names.get(grant.key)].flatMap((name) => (name ? partyOf(name) : [])).find(isBarred);
+    // A change of parties gives its party a seat, and a replacement exempts its new client, before the GRANT.
+    const own = siblings.get(statement) ?? [];
+    const isBarred = (party: string): boolean => {
+      const removal = revokedParties(own).includes(party) ? undefined : removals.get(party);
+      if (removal?.isGone && !own.some(({ type }) => type === "reconfigure")) return true;
+      return bars(removal, latin1(fromHex(grant.key)), statement.number);
+    };
+    const party = grantedParties(crypto, [statement], names).find(isBarred);
     return party ? `${party} has no seat since its removal, or was replaced after this was made` : null;
   };
 }

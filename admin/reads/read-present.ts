@@ -10,7 +10,7 @@ import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX, type Step } from "../../p
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { namedClientsIn } from "../review/access.ts";
+import { grantedParties, namedClientsIn } from "../review/access.ts";
 import type { AccessState } from "../review/access-state.ts";
 import { transitionOf } from "../review/after-steps.ts";
 import type { ClusterUsage } from "../review/consequences.ts";
@@ -73,7 +73,11 @@ export async function readPresent(
       );
   const addsClient = granted.some((key) => !access.clients.some(({ id, state }) => id === key && state !== "revoked"));
   const mayBeBarred = mayRevoke || granted.length > 0;
-  const barredMs = mayRevoke ? PROPOSAL_VALID_MS_MAX : ageMs;
+  const barred = {
+    chain: sources.known().chain,
+    ageMs: mayRevoke ? PROPOSAL_VALID_MS_MAX : ageMs,
+    granted: grantedParties(crypto, steps, names),
+  };
   const [page, usage, history, log, removals, maxClients] = await Promise.all([
     isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
     concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
@@ -81,9 +85,7 @@ export async function readPresent(
     steps.some(concernsHistory)
       ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMs + PROPOSAL_AHEAD_MS_MAX)
       : undefined,
-    mayBeBarred
-      ? readRemovals(reads, { ...transition.after, chain: sources.known().chain, ageMs: barredMs }, wait)
-      : undefined,
+    mayBeBarred ? readRemovals(reads, { ...transition.after, ...barred }, wait) : undefined,
     addsClient ? readClientLimit(sources) : undefined,
   ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));

@@ -10,24 +10,33 @@ import type { View } from "../../protocol/ordering/view.ts";
 import type { AccessState } from "../review/access-state.ts";
 import type { GovernanceReads } from "./reads.ts";
 
-/**
- * Each party's last removal that can bar a statement of this age. That of a party without a seat in `state` bars
- * everything, however old it is.
- */
+export interface KnownRemoval extends Removal {
+  /** Whether its party has no seat, so that it bars every GRANT, however new. */
+  readonly isGone: boolean;
+}
+
+interface Question extends Pick<AccessState, "view" | "names" | "level"> {
+  readonly chain: ViewChain;
+  /** How long ago the oldest statement was made. */
+  readonly ageMs: number;
+  /** The parties that the statements grant rights to. */
+  readonly granted: readonly string[];
+}
+
+/** Each party's last removal that can bar these statements. */
 export async function readRemovals(
   reads: Pick<GovernanceReads, "log">,
-  state: Pick<AccessState, "view" | "names" | "level"> & { readonly chain: ViewChain; readonly ageMs: number },
+  { chain, view, names, level, ageMs, granted }: Question,
   wait: CallOptions,
-): Promise<Map<string, Removal>> {
-  const { chain, names, level } = state;
-  const partiesIn = (view: View): string[] => seatedParties(view, (key) => names.get(hex(key)));
-  const seated = partiesIn(state.view);
+): Promise<Map<string, KnownRemoval>> {
+  const partiesIn = (each: View): string[] => seatedParties(each, (key) => names.get(hex(key)));
+  const seated = partiesIn(view);
   const isGone = (party: string): boolean => level >= SINCE.departures && !seated.includes(party);
-  const hasLeavers = chain.linksFrom(0).some((_, id) => partiesIn(chain.of(id) as View).some(isGone));
-  const ageMs = hasLeavers ? Infinity : state.ageMs + PROPOSAL_AHEAD_MS_MAX;
-  const { entries } = await reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMs);
+  const gone = granted.filter(isGone);
+  const hasLeft = (_: unknown, id: number): boolean =>
+    partiesIn(chain.of(id) as View).some((party) => gone.includes(party));
+  const ageMsMax = gone.length > 0 && chain.linksFrom(0).some(hasLeft) ? Infinity : ageMs + PROPOSAL_AHEAD_MS_MAX;
+  const { entries } = await reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, ageMsMax);
   const removals = entries.toReversed().flatMap((entry) => removalIn(entry) ?? []);
-  return new Map(
-    removals.map((each) => [each.party, isGone(each.party) ? { ...each, except: null, horizon: Infinity } : each]),
-  );
+  return new Map(removals.map((each) => [each.party, { ...each, isGone: isGone(each.party) }]));
 }

@@ -42,12 +42,12 @@ export function accessChangeOf(crypto: Crypto, { type, body }: Step): AccessChan
 
 /** The keys and clients that the steps name or grant rights to. */
 export function namedClientsIn(crypto: Crypto, steps: readonly Step[]): string[] {
-  return steps.flatMap((step) => accessChangeOf(crypto, step) ?? []).flatMap((each) => ("key" in each ? each.key : []));
+  return changesIn(crypto, steps).flatMap((each) => ("key" in each ? each.key : []));
 }
 
 /** The last name that the steps give to each key; empty if they delete it. */
 export function namesGivenBy(crypto: Crypto, steps: readonly Step[]): Map<string, string> {
-  const changes = steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
+  const changes = changesIn(crypto, steps);
   return new Map(changes.flatMap((each) => ("name" in each && each.name !== null ? [[each.key, each.name]] : [])));
 }
 
@@ -87,45 +87,45 @@ export function accessWarnings(
   crypto: Crypto,
   { steps, before, after, level, nowMs, others, present }: Reviewed,
 ): Finding[] {
-  const changesIn = (list: readonly Step[]): AccessChange[] =>
-    list.flatMap((step) => accessChangeOf(crypto, step) ?? []);
-  const changes = changesIn(steps);
-  const [revoked, granted] = [revokedParties(changes), grantedParties(changes, before)];
+  const [revoked, granted] = [revokedParties(steps), grantedParties(crypto, steps, before.names)];
+  const joining = partiesIn(after).filter((party) => !partiesIn(before).includes(party));
   const staying = partiesIn(after);
   const hasClients = (party: string): boolean =>
     present?.clients.some(({ id, state }) => state !== "revoked" && partyOfKey(before.names, id) === party) ?? true;
   const unrevoked = partiesIn(before).filter((party) => ![...staying, ...revoked].includes(party) && hasClients(party));
   // Unless its party loses all seats, at level 12, a REVOKE bars only earlier grants whose client is not exempt.
-  const outlivesRemoval = ({ number }: Proposal, theirs: readonly AccessChange[], party: string): boolean =>
+  const outlivesRemoval = ({ number, steps: theirs }: Proposal, party: string): boolean =>
     number > nowMs * 1_000 || ((level ?? 0) < SINCE.departures && revokedParties(theirs).includes(party));
   const keeping = [
     ...(present?.open ? [] : unrevoked).map(
       (party) => `${party} is leaving, but its clients keep their rights; use kv party remove, or revoke them`,
     ),
     ...others.flatMap((other) => {
-      const theirs = changesIn(other.proposal.steps);
+      const theirs = other.proposal.steps;
       const which = proposalText(other);
       return [
-        ...grantedParties(theirs, before)
-          .filter((party) => revoked.includes(party) && outlivesRemoval(other.proposal, theirs, party))
+        ...grantedParties(crypto, theirs, before.names)
+          .filter((party) => revoked.includes(party) && outlivesRemoval(other.proposal, party))
           .map((party) => `${which} could give ${party} a client after its removal; do not approve that proposal`),
         ...revokedParties(other.isVoid ? [] : theirs)
           .filter((party) => granted.includes(party))
           .map((party) => `this grants rights to a client of ${party}, and ${which} removes that party`),
+        ...revokedParties(other.isVoid ? theirs.filter((_, at) => !other.done?.[at]) : [])
+          .filter((party) => joining.includes(party))
+          .map((party) => `once ${party} has a seat, ${which} could replace its clients; wait until that one expires`),
       ];
     }),
   ];
   return [
     ...keeping.map((text) => ({ code: "KEEPS_ACCESS", text })),
-    ...[...returningNames(before, after), ...unnamedSuccessors(before, after)].map((text) => ({
+    ...[...returningNames(before, joining), ...unnamedSuccessors(before, after)].map((text) => ({
       code: "PARTY_ACCESS",
       text,
     })),
   ];
 }
 
-function returningNames(before: NamedView, after: NamedView): string[] {
-  const joining = partiesIn(after).filter((party) => !partiesIn(before).includes(party));
+function returningNames(before: NamedView, joining: readonly string[]): string[] {
   const former = new Set([...before.names.values()].map(partyOf));
   return joining
     .filter((party) => former.has(party))
@@ -150,12 +150,17 @@ function partiesIn(named: NamedView): string[] {
   return sharesOf(named).flatMap(({ party }) => party ?? []);
 }
 
-function revokedParties(changes: readonly AccessChange[]): string[] {
-  return changes.flatMap((change) => (change.type === "revokeParty" ? [change.party] : []));
+function changesIn(crypto: Crypto, steps: readonly Step[]): AccessChange[] {
+  return steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
+}
+
+export function revokedParties(steps: readonly Step[]): string[] {
+  return steps.flatMap((step) => partyRevocationIn(step)?.party ?? []);
 }
 
 /** The parties that receive grants, according to the clients' current and new names. */
-function grantedParties(changes: readonly AccessChange[], { names }: NamedView): string[] {
+export function grantedParties(crypto: Crypto, steps: readonly Step[], names: ReadonlyMap<string, string>): string[] {
+  const changes = changesIn(crypto, steps);
   const clients = changes.flatMap((change) => (change.type === "grant" ? [change.key] : []));
   const all = changes.flatMap((change) =>
     "name" in change && clients.includes(change.key) ? [change.name, names.get(change.key)] : [],

@@ -1,10 +1,10 @@
 /** What a proposal would replace. None of it is signed, and it may change before the proposal is executed. */
+
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import type { Removal } from "../../protocol/governance/record.ts";
 import {
   isPolicyOrSuccessorKey,
   OFFER_PREFIX,
@@ -15,6 +15,7 @@ import {
 import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import type { KnownRemoval } from "../reads/removals.ts";
 import type { Access, PresentRange } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { ClusterUsage } from "./consequences.ts";
@@ -35,8 +36,8 @@ export interface Present extends Access, Contents {
   readonly maxClients?: number | null | undefined;
   /** When the retention was last set, if that may be after the steps were made. */
   readonly retentionSetMs?: number | undefined;
-  /** Newest first. Undefined unless a step grants rights, or names an existing client. */
-  readonly removals?: ReadonlyMap<string, Removal> | undefined;
+  /** By party. Undefined unless a step grants rights, or names an existing client. */
+  readonly removals?: ReadonlyMap<string, KnownRemoval> | undefined;
 }
 
 export function concernsAccess({ type }: Step): boolean {

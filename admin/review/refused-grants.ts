@@ -56,8 +56,10 @@ function judgeGrant(
   if (expiresMs !== 0 && expiresMs <= nowMs) return `will be refused: the rights expired at ${timeText(expiresMs)}`;
   const removed = [name, state.names.get(key)]
     .flatMap((each) => (each ? partyOf(each) : []))
-    .find((party) => bars(present.removals?.get(party), latin1(fromHex(key)), number));
-  if (removed) return `will be refused: ${removed} has no seat since its removal, or was replaced after this was made`;
+    .map((party) => present.removals?.get(party))
+    .find((removal) => removal?.isGone || bars(removal, latin1(fromHex(key)), number));
+  if (removed)
+    return `will be refused: ${removed.party} has no seat since its removal, or was replaced after this was made`;
   const own = state.clients.get(key)?.state;
   if (own !== undefined && own !== "revoked") return null;
   // Expired grants make room.

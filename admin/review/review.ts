@@ -320,7 +320,7 @@ class DryRun implements NamedView {
   }
 
   take(step: Step, isDone = false): void {
-    // The replicas repeat a party's REVOKE when its last administrator key goes.
+    // The replicas repeat a party's REVOKE when its last seat goes.
     const isRepeated = (this.level ?? 0) >= SINCE.departures && partyRevocationIn(step)?.except === null;
     if (!isDone || isRepeated) this.remaining.push(step);
     const description = describeStatement({ ...this.#context, reviews: true, later: this.later }, step);

@@ -93,10 +93,19 @@ export function removalIn({ statement, result, timestampMs }: RecordEntry): Remo
   return { horizon: Math.max(statement.number, executed), ...revocation };
 }
 
-/** The parties that have a replica or an administrator key. */
+/** The signing keys of the replicas, and the administrator keys. */
+export function seatsOf(view: View): Uint8Array[] {
+  return [...view.members.map(({ signKey }) => signKey), ...view.administrators];
+}
+
 export function seatedParties(view: View, nameOf: (key: Uint8Array) => string | null | undefined): string[] {
-  const keys = [...view.members.map(({ signKey }) => signKey), ...view.administrators];
-  return [...new Set(keys.flatMap((key) => nameOf(key) ?? []).map(partyOf))];
+  return [
+    ...new Set(
+      seatsOf(view)
+        .flatMap((key) => nameOf(key) ?? [])
+        .map(partyOf),
+    ),
+  ];
 }
 
 /** Whether the removal also applies to a client that the statement with this number ties to its party. */

@@ -13,7 +13,7 @@ import { SINCE } from "../../../protocol/base/levels.ts";
 import { decodeNaming, encodeNaming, partyOf } from "../../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../../protocol/governance/party-access.ts";
 import { PROPOSAL_STEPS_MAX } from "../../../protocol/governance/proposal.ts";
-import { bars, nameSubject, seatedParties } from "../../../protocol/governance/record.ts";
+import { bars, nameSubject, type Removal, seatedParties, seatsOf } from "../../../protocol/governance/record.ts";
 import {
   type AdministrationResult,
   administrationRefused,
@@ -37,14 +37,21 @@ export interface AccessParts {
   revoked(client: Digest): void;
 }
 
+const PARTY_GONE = administrationRefused(
+  "REFUSED",
+  "that party was removed; add it again with kv party add, or give the key another name with kv name set",
+);
+
 export function executeGrant(parts: AccessParts, { body, number }: Statement, place: BatchPlace): AdministrationResult {
   const { grants, names, record, level } = parts;
   const { grant, name } = splitGrant(body);
   const client = level.inForce >= SINCE.partyAccess ? grants.clientOf(grant) : null;
   if (client === null) return grants.grant(body, place.timestampMs);
-  if ([name, names.get(client)].some((each) => isBarred(parts, { client, name: each, number }))) {
+  const removals = [name, names.get(client)].flatMap((each) => removalFor(parts, each) ?? []);
+  if (removals.some((removal) => bars(removal, client, number))) {
     return administrationRefused("REFUSED", "the client's party was removed after this grant was made");
   }
+  if (removals.some(({ party }) => isGone(parts, party))) return PARTY_GONE;
   const renames = name !== null && number > (record.numberOf(nameSubject(client)) ?? -1);
   if (name !== null && !renames && name !== names.get(client) && level.inForce >= SINCE.wholeGrants) {
     return administrationRefused("REFUSED", "the client's name was changed after this grant was made; make a new one");
@@ -90,19 +97,22 @@ function revokeParty(parts: AccessParts, party: string, except: Digest | null): 
 
 /** A NAME that arrives after its party's removal has the same effect as if it had arrived before. */
 export function executeName(parts: AccessParts, { body, number }: Statement): AdministrationResult {
-  if (parts.level.inForce >= SINCE.namelessJointWriter && namesJointWriter(body)) {
+  const naming = decoded(() => decodeNaming(body));
+  if (isRejection(naming) || naming.name === "") return parts.names.change(body);
+  const key = latin1(naming.key);
+  if (parts.level.inForce >= SINCE.namelessJointWriter && key === JOINT_WRITER) {
     return administrationRefused("REFUSED", "this id stands for the parties' joint writes, and cannot have a name");
   }
+  const removal = removalFor(parts, naming.name);
+  const isStale = bars(removal, key, number);
+  if (removal && isGone(parts, removal.party)) {
+    // A party that replaces itself has an exempt client, and may name its new seat late.
+    const givesSeat = removal.except === null && seatsOf(parts.view()).some((seat) => latin1(seat) === key);
+    if (isStale ? givesSeat : parts.grants.isListed(key)) return PARTY_GONE;
+  }
   const result = parts.names.change(body);
-  if (result.type !== "executed") return result;
-  const { key, name } = decodeNaming(body);
-  if (isBarred(parts, { client: latin1(key), name, number })) revokeClient(parts, key);
+  if (result.type === "executed" && isStale) revokeClient(parts, naming.key);
   return result;
-}
-
-function namesJointWriter(body: Uint8Array): boolean {
-  const naming = decoded(() => decodeNaming(body));
-  return !isRejection(naming) && latin1(naming.key) === JOINT_WRITER && naming.name !== "";
 }
 
 function revokeClient(parts: AccessParts, id: Uint8Array): AdministrationResult {
@@ -111,11 +121,6 @@ function revokeClient(parts: AccessParts, id: Uint8Array): AdministrationResult 
   return result;
 }
 
-/** Whether the party of `name` was removed after the statement with this number was made, or has not returned. */
-function isBarred(
-  parts: AccessParts,
-  { client, name, number }: { client: Digest; name: string | null; number: number },
-): boolean {
-  const removal = name === null ? undefined : parts.record.removalOf(partyOf(name));
-  return removal !== undefined && (bars(removal, client, number) || isGone(parts, removal.party));
+function removalFor({ record }: AccessParts, name: string | null): Removal | undefined {
+  return name === null ? undefined : record.removalOf(partyOf(name));
 }

@@ -771,7 +771,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: a removed party gets no client until it has a seat again",
     foundBy: "test/unit/governance/void-proposals.test.ts",
     file: "server/service/rights/client-access.ts",
-    find: "isGone(parts, removal.party)",
+    find: "removals.some(({ party }) => isGone(parts, party))",
     replace: "false",
   },
 ];

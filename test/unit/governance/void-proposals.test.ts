@@ -6,7 +6,7 @@ import { readPresent } from "../../../admin/reads/read-present.ts";
 import { partySteps } from "../../../admin/review/standard-steps.ts";
 import { jointStep } from "../../../admin/route/joint-steps.ts";
 import { op } from "../../../client/index.ts";
-import { hex } from "../../../protocol/base/bytes.ts";
+import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { partyGrant } from "../../../protocol/governance/party-file.ts";
 import { statementsOf } from "../../../protocol/governance/proposal.ts";
@@ -192,4 +192,39 @@ it("a pending grant is void as soon as its party is removed, or its rights have 
   parties.nowMs += 1_000;
   await parties.finish(await parties.propose(REMOVAL));
   expect((await parties.list()).map(({ state }) => state)).toEqual(["void", "void", "pending", "done"]);
+});
+
+it("a client cannot be given the name of a removed party, and keeps its rights", async () => {
+  const parties = new NamedParties();
+  const client = newIdentity(crypto);
+  parties.change({ ...GRANT, keys: publicKeysBytes(client), name: "bob" });
+  await parties.finish(await parties.propose(REMOVAL));
+  parties.nowMs += 86_400_000;
+  const key = hex(bytesOf(clientIdOf(crypto, client)));
+  const naming = await parties.approved(parties.proposal({ type: "name", names: [{ key, name: "dave" }] }), [0]);
+  expect(await parties.reviewText(naming)).not.toContain("loses: all rights");
+  expect(parties.send(statementsOf(naming)[0] as Statement, THREE)).toBe("refused");
+  expect((await parties.client().reads.clients()).clients).toContainEqual(
+    expect.objectContaining({ id: key, state: "granted" }),
+  );
+});
+
+it("a NAME from before its removal gives a party no seat", async () => {
+  const parties = new NamedParties();
+  const names = [{ key: hex(parties.view.members[0]?.signKey as Uint8Array), name: "dave" }];
+  const [stale] = statementsOf(parties.proposal({ type: "name", names }));
+  parties.nowMs += 1_000;
+  await parties.finish(await parties.propose(REMOVAL));
+  expect(parties.send(stale as Statement, THREE)).toBe("refused");
+});
+
+it("the return of a party is a risk while its void replacement can still run", async () => {
+  const { parties, removal, renewal } = await rivals(12);
+  const { number, notAfterMs } = renewal[0] as Statement;
+  await parties.approved(parties.proposal(renewal, { number, notAfterMs }), [3, 0]);
+  parties.nowMs += 1_000;
+  for (const step of removal) parties.send(step, THREE);
+  parties.nowMs += 1_000;
+  const returning = await parties.approved(parties.proposal(await stepsOfDave(parties, null)), [0]);
+  expect(await parties.reviewText(returning)).toContain("could replace its clients");
 });
