@@ -36,6 +36,7 @@ const PARTS = [
   "leader-kill --rounds 1 --mode cft",
   "scale --keys 1000000 --rows count,restart,wiped-writes --rounds 3",
   "scale --keys 100000 --rows list-writes,backup,restore,backup-writes --rounds 3",
+  "interfaces",
   "power-cuts --rounds 8",
   "etcd-api --seconds 2 --warmup 2 --rounds 2",
   "etcd-range --rounds 1",
@@ -54,7 +55,7 @@ const PARTS = [
 
 type Part = [name: string, ...options: string[]];
 
-const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api", "etcd-range", "scale"];
+const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api", "etcd-range", "scale", "interfaces"];
 const PART_MS_MAX = 600_000;
 /** Of the progress that a failed part has printed. */
 const LAST_LINES = 8;

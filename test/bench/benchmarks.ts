@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: string]> = new Map([
   ["all", ["all.ts", "every figure of docs/performance.md, in about 40 minutes"]],
   ["peers", ["etcd/peers.ts", "throughput, latency, CPU time and memory of both modes beside etcd"]],
+  ["interfaces", ["interfaces/main.ts", "ten tasks through the SDK, kv and kv etcd, each beside etcd"]],
   ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
   ["bandwidth", ["etcd/bandwidth.ts", "large writes and recovery on links of limited bandwidth, compared with etcd"]],
   ["leader-move", ["speed/leader-move.ts", "a put after the move that kv status suggests, and the pause of a move"]],

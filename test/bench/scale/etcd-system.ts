@@ -23,7 +23,7 @@ interface Answer {
 }
 
 /** Without retries and circuit breaker, which would hide failures. */
-function openClient(hosts: string): Etcd3 {
+export function openClient(hosts: string): Etcd3 {
   const once = { execute: async (call: (context: object) => unknown) => call({}) };
   const faultHandling = { host: () => once, global: once } as unknown as NonNullable<IOptions["faultHandling"]>;
   const grpcOptions = {
@@ -34,10 +34,10 @@ function openClient(hosts: string): Etcd3 {
   return new Etcd3({ hosts, faultHandling, grpcOptions });
 }
 
-async function listPages(client: Etcd3): Promise<number> {
+export async function listPages(client: Etcd3, range = RANGE): Promise<number> {
   let found = 0;
-  for (let { key } = RANGE, revision = 0; ; ) {
-    const { kvs, more, header } = await client.kv.range({ ...RANGE, key, limit: PAGE_KEYS, revision });
+  for (let { key } = range, revision = 0; ; ) {
+    const { kvs, more, header } = await client.kv.range({ ...range, key, limit: PAGE_KEYS, revision });
     const last = kvs.at(-1);
     found += kvs.length;
     if (!more || !last) return found;

@@ -28,9 +28,9 @@ import { tableText } from "../../../cli/terminal/text.ts";
 import { findEtcd } from "../etcd/etcd-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
 import { etcdSystem } from "./etcd-system.ts";
-import { Processes } from "./processes.ts";
 import { quorateSystem } from "./quorate-system.ts";
 import { DESTRUCTIVE_ROWS, type Figures, ROWS, type Running, type Workload } from "./rows.ts";
+import { whileRunning } from "./running.ts";
 import { MARK, type Place, type System, waitFor } from "./system.ts";
 import { loadKeys } from "./writes.ts";
 
@@ -78,25 +78,8 @@ function copyData(from: string, to: string): void {
   }
 }
 
-/** Creates the cluster unless the plan's folder has one. */
-async function withCluster<T>(subject: Subject, plan: Plan, use: (run: Running) => Promise<T>): Promise<T> {
-  const logs = join(plan.data, "logs", subject.name);
-  mkdirSync(logs, { recursive: true });
-  const place = { ...plan, processes: new Processes(logs) };
-  const system = subject.system(place);
-  try {
-    if (!existsSync(plan.folder)) await system.create();
-    const servers = system.ids.map((id) => system.start(id));
-    await waitFor("the start", async () => {
-      if (servers.some(({ ended }) => ended))
-        throw new Error(`a server of ${subject.name} has exited; --data keeps its log`);
-      return (await Promise.all(system.ids.map((id) => system.isCurrent(id)))).every(Boolean);
-    });
-    const clients = await system.connect();
-    return await use({ ...place, system, servers, clients }).finally(() => clients.close());
-  } finally {
-    await place.processes.endAll("SIGKILL");
-  }
+function withCluster<T>(subject: Subject, plan: Plan, use: (run: Running) => Promise<T>): Promise<T> {
+  return whileRunning(subject.system, { ...plan, logs: join(plan.data, "logs", subject.name) }, use);
 }
 
 /** Returns the folder of the loaded data. */
