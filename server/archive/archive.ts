@@ -139,7 +139,7 @@ export class Archive {
         cut: (then) => replica.cut((snapshot) => then(collected(snapshot, parts.garbage))),
         busy,
         hasRequests,
-        announce: (root) => this.#announce(root),
+        announce: (root, isWhollyRead) => this.#announce(root, isWhollyRead),
         completed: (checkpoint) => observer.checkpoint(checkpoint),
         failed,
       },
@@ -153,7 +153,7 @@ export class Archive {
       clock,
       port: {
         measure: this.#measureState,
-        hasRoot: (instance) => this.status.checkpoints.computing || this.#checkpoints.roots()[0]?.instance === instance,
+        hasRoot: (instance) => this.status.checkpoints.computing || this.#checkpoints.whollyReadAt === instance,
         takeRoot: () => this.#checkpoints.takeTimedRoot(),
         place: serving.place,
         broadcast: (message) => replica.broadcast(message),
@@ -301,9 +301,10 @@ export class Archive {
     this.#splits.summary(from, message);
   }
 
-  #announce(root: SignedRoot): void {
+  #announce(root: SignedRoot, isWhollyRead: boolean): void {
     this.#splits.root(this.#parts.self, root);
-    this.#roots.computed(root);
+    if (isWhollyRead) this.#roots.computed(root);
+    else this.#roots.ours(root);
     this.#replica.broadcast(this.#rootMessage(root));
   }
 

@@ -15,6 +15,8 @@ const PIN_IDLE_US_MAX = 60_000_000;
 /** The time that a client has to request a checkpoint that it was offered. */
 const OFFER_VALID_US = 30_000_000;
 const PINS_MAX = 2;
+/** More than may be requested in a row (checkpoints.ts), so that requests cannot displace an offer within 10 s. */
+const OFFERS_KEPT_MAX = 5;
 const FETCH_GRACE_US = 600_000_000;
 
 /** The time limit for fetching a state of this size, assuming that writes use half of the bandwidth. */
@@ -182,7 +184,7 @@ export class HeldImages {
       .filter((held) => this.#pinnedUntilUs(held) > nowUs)
       .filter((held, at) => at < PINS_MAX || fetched.has(held.instance));
     // These have their own limit, so that they cannot displace a checkpoint that is being fetched.
-    const offered = older.filter((held) => held.offeredUs + OFFER_VALID_US > nowUs).slice(0, PINS_MAX);
+    const offered = older.filter((held) => held.offeredUs + OFFER_VALID_US > nowUs).slice(0, OFFERS_KEPT_MAX);
     const pinned = older.filter((held) => inUse.includes(held) || offered.includes(held));
     this.#held = [newest, ...pinned];
     for (const held of older.filter((each) => !pinned.includes(each))) {

@@ -59,7 +59,7 @@ export interface CheckpointsPort {
   /** Whether requests wait at this moment. */
   hasRequests(): boolean;
   /** Broadcasts a root that is signed and stored, and compares it with those of the others. */
-  announce(root: SignedRoot): void;
+  announce(root: SignedRoot, isWhollyRead: boolean): void;
   completed?(checkpoint: { instance: number; root: Digest; bytes: number; chunks: number; seconds: number }): void;
   failed(error: unknown): void;
 }
@@ -85,6 +85,8 @@ export class Checkpoints {
   readonly images: HeldImages;
   /** The size of the state at the last root that this process has computed. */
   lastSize: StateSize = { bytes: 0, entries: 0 };
+  /** The last instance whose root this process has computed without reusing a chunk. */
+  whollyReadAt = 0;
   readonly #parts: CheckpointsParts;
   readonly #builder: ImageBuilder;
   /** Timed roots are slow on purpose, so no checkpoint may queue behind one. */
@@ -92,6 +94,7 @@ export class Checkpoints {
   #timedUnderWay = false;
   /** The image that was completed last. Only checkpoints build on it, so that other roots find damage. */
   #base: Image | null = null;
+  #raisedLevelAt = 0;
   readonly #position: number;
   #roots: OwnRoot[] = [];
   /** Snapshots that were requested and have no complete image yet. */
@@ -148,6 +151,7 @@ export class Checkpoints {
   executed(instance: number, raisedLevel = false): void {
     const { view, period } = this.#parts;
     const at = { instance, position: this.#position, n: view.n, period };
+    if (raisedLevel) this.#raisedLevelAt = instance;
     if (checkpointDue(at)) this.#takeScheduled();
     else if (raisedLevel || commonRootDue(at)) this.#take("common");
     else if (this.#postponed) this.#takeScheduled();
@@ -322,9 +326,8 @@ export class Checkpoints {
       // All members take a requested checkpoint at once, and somebody waits for it. So it uses the gaps between
       // requests.
       const pace = kind === "requested" ? { clock, busy: () => port.hasRequests(), duty: QUARTER_DUTY } : undefined;
-      const image = this.#closed
-        ? null
-        : await this.#builder.build(snapshot, { pace, base: kind === "common" ? null : this.#base });
+      const base = kind === "common" || snapshot.applied.instance === this.#raisedLevelAt ? null : this.#base;
+      const image = this.#closed ? null : await this.#builder.build(snapshot, { pace, base });
       // There is no image if the build was cancelled, as by `release`.
       if (!image || this.#closed) return;
       this.#lastTookUs = clock.nowUs() - sinceUs;
@@ -356,16 +359,17 @@ export class Checkpoints {
   /** The root is stored before the log is truncated, so a crash cannot lose both. */
   async #record(kind: RootKind, image: Image): Promise<void> {
     const { state, port } = this.#parts;
-    const { header, root, entries } = image;
+    const { header, root, entries, isWhollyRead } = image;
     this.#base = image;
     image.writes?.ranges.divide(startsOf(image));
     const { instance, bytes } = header;
     this.lastSize = { bytes, entries };
+    if (isWhollyRead) this.whollyReadAt = Math.max(this.whollyReadAt, instance);
     const signature = this.#signatureOf({ instance, root });
     this.#roots = withRoot(this.#roots, { kind, instance, root, signature });
     await state.writeNote(NOTE, encodeRoots(this.#roots));
     if (this.#closed) return;
-    port.announce({ instance, root, signature });
+    port.announce({ instance, root, signature }, isWhollyRead);
     this.#truncate();
   }
 

@@ -29,6 +29,8 @@ export interface Image {
   readonly firstKeys: readonly string[];
   readonly chunks: readonly Chunk[];
   readonly writes: StateSnapshot["writes"];
+  /** False if it reuses a chunk. It then says nothing about damage on the disk. */
+  readonly isWhollyRead: boolean;
 }
 
 interface Chunk extends ChunkSummary {
@@ -89,6 +91,7 @@ export class ImageBuilder {
     const builder = new ChunkBuilder();
     const chunks: Chunk[] = [];
     let pending = 0;
+    let isWhollyRead = true;
     const take = (): void => {
       const chunk = builder.take();
       if (!chunk) return;
@@ -98,6 +101,7 @@ export class ImageBuilder {
     for (const { from, to, unchanged } of stretchesOf(snapshot, base)) {
       if (unchanged && pending === 0) {
         chunks.push(unchanged);
+        isWhollyRead = false;
         continue;
       }
       for await (const entries of snapshot.chunks({ from, to })) {
@@ -120,6 +124,7 @@ export class ImageBuilder {
       firstKeys: chunks.map(({ firstKey }) => firstKey),
       chunks,
       writes: snapshot.writes,
+      isWhollyRead,
     };
   }
 }

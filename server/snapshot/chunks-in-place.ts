@@ -26,6 +26,10 @@ export class ChunksInPlace {
     this.#chunks.push({ firstKey, position, length: bytes.length });
   }
 
+  get lengths(): number[] {
+    return this.#chunks.map(({ length }) => length);
+  }
+
   asStoreAt(applied: Position): ForeignStore {
     return {
       applied,

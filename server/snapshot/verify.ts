@@ -136,6 +136,8 @@ export function confirmWritten(options: SnapshotOptions, sha256: Uint8Array): Pr
       chunks.add(record);
     });
     if (!sameBytes(frame.sha256, sha256)) throw snapshotInvalid("it differs from what was written");
+    const wanted = frame.manifest.map(({ bytes }) => bytes);
+    if (chunks.lengths.join() !== wanted.join()) throw snapshotInvalid("its chunks are not those of its manifest");
     return await new Replay(options, frame, chunks.asStoreAt(frame.header)).conclude();
   });
 }

@@ -62,7 +62,7 @@ class Replica {
     }
     this.read = 0;
     const image = (await builder.build({ ...snapshot, chunks }, { base: this.base })) as Image;
-    const { writes: _, ...full } = (await builder.build(snapshot)) as Image;
+    const { writes: _, isWhollyRead: __, ...full } = (await builder.build(snapshot)) as Image;
     expect(image).toMatchObject(full);
     this.base = image;
     image.writes?.ranges.divide(startsOf(image));

@@ -76,3 +76,10 @@ test("notices damage to a chunk that came early, or is kept from an earlier plan
   await expect(begun(draft)).rejects.toThrow("damaged on this machine's disk");
   await draft.abandon();
 });
+
+test("a file that lacks a chunk is refused", async () => {
+  const draft = await begun();
+  await add(draft, chunks.slice(0, -1));
+  await draft.writer.addRoots([0, 1].map((replica) => truth.rootBy(replica, LAST)));
+  await expect(confirmWritten(options(), await draft.writer.finish())).rejects.toThrow("not those of its manifest");
+});
