@@ -84,13 +84,15 @@ export function nameSubject(key: string): string {
 export interface Removal extends PartyRevocation {
   /** The highest number of any statement signed before the removal was executed. */
   readonly horizon: number;
+  /** That of the REVOKE. */
+  readonly number: number;
 }
 
 export function removalIn({ statement, result, timestampMs }: RecordEntry): Removal | null {
   const revocation = result.type === "executed" ? partyRevocationIn(statement) : null;
   if (revocation === null) return null;
   const executed = Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
-  return { horizon: Math.max(statement.number, executed), ...revocation };
+  return { horizon: Math.max(statement.number, executed), number: statement.number, ...revocation };
 }
 
 /** The signing keys of the replicas, and the administrator keys. */
@@ -109,6 +111,6 @@ export function seatedParties(view: View, nameOf: (key: Uint8Array) => string | 
 }
 
 /** Whether the removal also applies to a client that the statement with this number ties to its party. */
-export function bars(removal: Removal | undefined, client: Digest, number: number): boolean {
+export function bars(removal: Omit<Removal, "number"> | undefined, client: Digest, number: number): boolean {
   return removal !== undefined && number <= removal.horizon && client !== removal.except;
 }

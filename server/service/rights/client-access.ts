@@ -106,8 +106,9 @@ export function executeName(parts: AccessParts, { body, number }: Statement): Ad
   const removal = removalFor(parts, naming.name);
   const isStale = bars(removal, key, number);
   if (removal && isGone(parts, removal.party)) {
-    // A party that replaces itself has an exempt client, and may name its new seat late.
-    const givesSeat = removal.except === null && seatsOf(parts.view()).some((seat) => latin1(seat) === key);
+    // A party that replaces itself names its new seat in a later step of the same proposal.
+    const isOwnStep = number > removal.number && number <= removal.number + PROPOSAL_STEPS_MAX;
+    const givesSeat = !isOwnStep && seatsOf(parts.view()).some((seat) => latin1(seat) === key);
     if (isStale ? givesSeat : parts.grants.isListed(key)) return PARTY_GONE;
   }
   const result = parts.names.change(body);

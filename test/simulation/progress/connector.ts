@@ -19,6 +19,15 @@ export const [CORRECT, CROWD] = [0, 1];
 /** Allows for any queue in these runs. */
 export const TIMEOUT_MS = 600_000;
 
+/** The last part of the route alone: simulated gateways do not answer the reads of a review. */
+export async function sendUnreviewed(route: Route, change: ProposedChange, level: number): Promise<void> {
+  const { view, session, voters: keys, parts } = route;
+  const steps = stepsOf(parts.crypto, change, { view, level, names: new Map(), isOpen: true });
+  const proposal = proposalOf(steps, { nowMs: session.clusterMs, highest: 0 }, { validMs: TIMEOUT_MS });
+  for (const signed of await signSteps(parts.crypto, { proposal, view }, { keys }))
+    await submitStatement(session, signed, { timeoutMs: TIMEOUT_MS });
+}
+
 export class Connector {
   readonly #world: FaultFreeWorld;
   readonly #sessionNumbers = new SessionNumbers();
@@ -35,17 +44,16 @@ export class Connector {
     return this.#world.open({ identity: identityOf(name), ...this.#optionsAt(endpoint), ...options });
   }
 
-  /** The last part of the route alone: simulated gateways do not answer the reads of a review. */
   async administer(change: ProposedChange): Promise<void> {
-    const { crypto, level } = this.#world;
-    const route = await Route.open({ identity: identityOf("administrator"), ...this.#optionsAt(CORRECT) });
-    const { view, session, voters: keys } = route;
-    const steps = stepsOf(crypto, change, { view, level, names: new Map(), isOpen: true });
-    const proposal = proposalOf(steps, { nowMs: session.clusterMs, highest: 0 }, { validMs: TIMEOUT_MS });
-    for (const signed of await signSteps(crypto, { proposal, view }, { keys }))
-      await submitStatement(session, signed, { timeoutMs: TIMEOUT_MS });
+    const route = await this.openRoute();
+    const { view, session } = route;
+    await sendUnreviewed(route, change, this.#world.level);
     while (change.type === "remove" && route.view.id === view.id) await followToNewest(session, TIMEOUT_MS);
     void route.close();
+  }
+
+  openRoute(): Promise<Route> {
+    return Route.open({ identity: identityOf("administrator"), ...this.#optionsAt(CORRECT) });
   }
 
   async grant(rights: Parameters<Administration["grant"]>[0]): Promise<void> {

@@ -1,23 +1,35 @@
 // Tier: simulation
 /** Administrators move the leader of whole replicas, with the SDK and in virtual time (protocol section 5). */
+
 import { expect, test } from "vitest";
 import type { Administration } from "../../../admin/administration.ts";
+import { awaitLeader } from "../../../admin/route/leader-move.ts";
+import { followToNewest } from "../../../client/session/newest-view.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { encodeMove } from "../../../protocol/ordering/move.ts";
 import { Administrator } from "../administration.ts";
 import type { Machine } from "../machine.ts";
-import { administrationIn } from "../registrar.ts";
+import { Connector, sendUnreviewed } from "../progress/connector.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import type { WorldOptions } from "../world.ts";
 
 function simulate(
   options: Partial<WorldOptions>,
-  program: (world: FaultFreeWorld, admin: Administration) => Promise<void>,
+  program: (world: FaultFreeWorld, admin: Pick<Administration, "moveLeader">) => Promise<void>,
 ) {
   const world = new FaultFreeWorld(options);
   return world.play(120, async () => {
     await world.scheduler.sleep(SECOND_US);
-    await program(world, await administrationIn(world, 0));
+    const route = await new Connector(world).openRoute();
+    await program(world, {
+      async moveLeader(leader) {
+        await followToNewest(route.session, 2_000);
+        const previous = route.session.leader;
+        await sendUnreviewed(route, { type: "moveLeader", replica: leader }, world.level);
+        await awaitLeader(route, leader, { timeoutMs: 2_000 });
+        return { previous, leader };
+      },
+    });
   });
 }
 

@@ -20,7 +20,7 @@ const orders = <T>(items: readonly T[]): T[][] =>
     ? [[]]
     : items.flatMap((item, at) => orders(items.toSpliced(at, 1)).map((rest) => [item, ...rest]));
 
-async function stepsOfDave(parties: NamedParties, leaves: string | null) {
+async function stepsOfDave(parties: NamedParties, leaves: string | null, hasClient = true) {
   const client = newIdentity(crypto);
   const member = parties.keys.newMember(4);
   const joins = {
@@ -28,7 +28,7 @@ async function stepsOfDave(parties: NamedParties, leaves: string | null) {
     member: () => member,
     administrator: newIdentity(crypto).signKey,
     client: clientIdOf(crypto, client),
-    grant: partyGrant({ name: "dave", client }, "own"),
+    grant: hasClient ? partyGrant({ name: "dave", client }, "own") : null,
   };
   const { level } = parties.bench.executor;
   const context = { view: parties.view, level, names: await parties.client().reads.names(), isOpen: false };
@@ -214,8 +214,22 @@ it("a NAME from before its removal gives a party no seat", async () => {
   const names = [{ key: hex(parties.view.members[0]?.signKey as Uint8Array), name: "dave" }];
   const [stale] = statementsOf(parties.proposal({ type: "name", names }));
   parties.nowMs += 1_000;
-  await parties.finish(await parties.propose(REMOVAL));
+  const { removal, renewal } = await rivals(12, parties);
+  for (const step of [...removal, ...renewal.filter(({ type }) => type === "revoke")]) {
+    expect(parties.send(step, THREE)).toBe("executed");
+  }
   expect(parties.send(stale as Statement, THREE)).toBe("refused");
+});
+
+it("an early REVOKE does not stop a party that replaces its only seat", async () => {
+  const parties = withoutDavesKey();
+  parties.joining.add(4);
+  const proposal = await parties.approved(parties.proposal(await stepsOfDave(parties, "dave", false)), THREE);
+  parties.nowMs += 1_000;
+  const revoke = statementsOf(proposal).find(({ type }) => type === "revoke");
+  expect(parties.send(revoke as Statement, THREE)).toBe("executed");
+  await parties.finish(proposal);
+  expect(await parties.info(proposal)).toMatchObject({ state: "done" });
 });
 
 it("the return of a party is a risk while its void replacement can still run", async () => {
