@@ -312,7 +312,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: a NAME that comes after the removal revokes its client",
     foundBy: "test/unit/service/party-removal.test.ts",
     file: "server/service/rights/client-access.ts",
-    find: "revokeClient(parts, key);",
+    find: "revokeClient(parts, naming.key);",
     replace: ";",
   },
   {
@@ -429,8 +429,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: only those who may read everything read the record",
     foundBy: "test/unit/admin/reads.test.ts",
     file: "server/governance/reads.ts",
-    find: "row(read, overseer,",
-    replace: "row(read, anybody,",
+    find: "row(RECORD_READ, overseer,",
+    replace: "row(RECORD_READ, anybody,",
   },
   {
     name: "text-not-from-the-signed-bytes",
@@ -663,8 +663,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: a review shows that a name revokes its client",
     foundBy: "test/unit/admin/effects.test.ts",
     file: "admin/review/access.ts",
-    find: "own, present.removals]",
-    replace: "own]",
+    find: "present.removals?.get(party),",
+    replace: "",
   },
   {
     name: "unconfirmed-quotas-are-absent",

@@ -100,7 +100,9 @@ describe("monitoring of mirrored prefixes", () => {
     const trees = [[tree("pub/"), tree("\x1b[2J")], [tree("pub/", 5)], undefined, [tree("pub/")]];
     const replicas = trees.map((mirrored, replica) => {
       const position = { view: 0, regency: 0, leader: 0, decided: 1, executed: 1, revision: 1, historyDigest: "" };
-      const status = parseStatus(JSON.stringify({ replica, cluster: "ab".repeat(32), mirrored, ...position }));
+      const status = parseStatus(
+        JSON.stringify({ replica, cluster: "ab".repeat(32), mirrored, ...position, level: 12, levelNewest: 12 }),
+      );
       return { replica, host: "", adminPort: 0, status, problem: null };
     });
     const cluster = { mode: "bft", n: 4, f: 1, quorum: 3, rotation: 0, reachable: 4, replicas } as const;

@@ -135,7 +135,7 @@ test("kv client grant --sign-only --expires does not wait for the timeout of an 
 });
 
 test("kv retention set can be signed by two administrators, offline or in one command", async () => {
-  const history = { oldest: "1", most: { seconds: 3_600, changes: 1_000_000, bytes: 2 ** 30 } };
+  const history = { oldest: "1", changes: 0, bytes: 0, most: { seconds: 3_600, changes: 1_000_000, bytes: 2 ** 30 } };
   cluster.statusOf = () => ({ level: LEVEL_NEWEST, levelNewest: LEVEL_NEWEST, revision: "1", history });
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);

@@ -13,8 +13,8 @@ import { folderPerTest, kv as run } from "../streams.ts";
 
 const folder = folderPerTest();
 let cluster: FakeCluster;
-/** The newest supported level by admin port. null: the replica reports no level. Missing: the port does not respond. */
-let newest: Map<number, number | null>;
+/** The newest supported level by admin port. Missing: the port does not respond. */
+let newest: Map<number, number>;
 let path: string;
 
 beforeEach(() => {
@@ -22,7 +22,7 @@ beforeEach(() => {
   newest = new Map([7002, 7012, 7022, 7032].map((port) => [port, LEVEL_NEWEST]));
   cluster.statusOf = ({ member }) => {
     const levelNewest = newest.get(member.adminPort);
-    return levelNewest === undefined ? null : levelNewest === null ? {} : { level: cluster.level, levelNewest };
+    return levelNewest === undefined ? null : { level: cluster.level, levelNewest };
   };
   path = folder.in("cluster.json");
   writeFileSync(path, clusterFileText(cluster.file));
@@ -39,7 +39,7 @@ const network: Network = {
     const levelNewest = newest.get(Number(port));
     if (levelNewest === undefined) throw new TypeError("fetch failed");
     if (pathname !== "/status") return new Response("", { status: 404 });
-    const known = levelNewest === null ? {} : { level: cluster.level, levelNewest };
+    const known = { level: cluster.level, levelNewest };
     const at = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0", historyDigest: "" };
     const replica = (Number(port) - 7002) / 10;
     return new Response(JSON.stringify({ replica, cluster: cluster.file.clusterId, ...at, ...known }));
@@ -65,7 +65,7 @@ test("kv view upgrade raises the protocol level if every member supports it, and
 });
 
 test("kv view upgrade refuses to raise the protocol level if members run an older release, and names them", async () => {
-  newest.set(7012, null).set(7032, 1);
+  newest.set(7012, 11).set(7032, 1);
   const { code, err } = await upgrade("--yes");
   expect({ code, err }).toEqual({
     code: 2,
@@ -95,11 +95,11 @@ test("kv view add refuses a replica whose release does not support the cluster's
   const directory = folder.in("joiner");
   const init = ["init", "--join", "--dir", directory, "--base-port", "7040"];
   expect((await run(["--cluster", path, ...init], { network })).code).toBe(0);
-  newest.set(7042, null);
+  newest.set(7042, 11);
   const add = ["view", "add", join(directory, "join.json"), "--yes", "--force"];
   const { code, err } = await run(["--cluster", path, "--timeout", "5s", ...add], { network });
   expect(code, err).toBe(2);
   expect(err).toContain(
-    `replica 4 runs a release that supports levels up to 0, and this cluster is at level ${LEVEL_NEWEST}`,
+    `replica 4 runs a release that supports levels up to 11, and this cluster is at level ${LEVEL_NEWEST}`,
   );
 });
