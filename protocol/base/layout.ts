@@ -212,3 +212,15 @@ export function readU32(bytes: Uint8Array, at: number): number {
     0
   );
 }
+
+export function encodeU32(value: number): Uint8Array {
+  return new Writer(4).u32(value).finish();
+}
+
+/** @throws Malformed unless there are exactly four bytes */
+export function decodeU32(bytes: Uint8Array): number {
+  const reader = new Reader(bytes);
+  const value = reader.u32();
+  reader.end();
+  return value;
+}

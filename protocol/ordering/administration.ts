@@ -10,7 +10,7 @@ import type { Digest } from "../base/bytes.ts";
 import { latin1 } from "../base/bytes.ts";
 import { bytes, decode, encode, type Infer, text, union } from "../base/codec.ts";
 import { decoded, type ErrorCode, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
+import { decodeU32, encodeU32, Reader, Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, FRAME_BYTES_MAX, STATEMENT_BODY_BYTES_MAX } from "../base/limits.ts";
 import type { Crypto, Signer } from "../crypto/contract.ts";
 import type { SignatureCheck } from "./certificate.ts";
@@ -202,17 +202,9 @@ export function attachesReady(request: Pick<Request, "kind" | "commands">): bool
   return !isRejection(signed) && signed.attached !== undefined;
 }
 
-export function encodeUpgrade(level: number): Uint8Array {
-  return new Writer(4).u32(level).finish();
-}
-
-/** @throws Malformed */
-export function decodeUpgrade(body: Uint8Array): number {
-  const reader = new Reader(body);
-  const level = reader.u32();
-  reader.end();
-  return level;
-}
+/** The body of an UPGRADE is the level. */
+export const encodeUpgrade = encodeU32;
+export const decodeUpgrade = decodeU32;
 
 /** Null if the request has no UPGRADE. Checks no signature (see `statementChecks`). */
 export function upgradeIn(

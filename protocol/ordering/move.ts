@@ -1,18 +1,9 @@
 /** The body of a MOVE, with which administrators choose the leader (protocol section 5, "Moving the leader"). */
-import { Reader, Writer } from "../base/layout.ts";
+import { decodeU32, encodeU32 } from "../base/layout.ts";
 import { memberOf, type ReplicaId, type View } from "./view.ts";
 
-export function encodeMove(leader: ReplicaId): Uint8Array {
-  return new Writer(4).u32(leader).finish();
-}
-
-/** @throws Malformed */
-export function decodeMove(body: Uint8Array): ReplicaId {
-  const reader = new Reader(body);
-  const leader = reader.u32();
-  reader.end();
-  return leader;
-}
+export const encodeMove = encodeU32;
+export const decodeMove = decodeU32;
 
 /**
  * Why this replica cannot be made the leader, or null. Replicas must agree on the texts, so changing them needs a new

@@ -3,18 +3,14 @@
  * (protocol section 2).
  */
 import { Malformed } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
+import { decodeU32, encodeU32, Reader, Writer } from "../base/layout.ts";
 import { CLIENTS_MAX, HISTORY_BYTES, HISTORY_CHANGES, HISTORY_CHANGES_MAX, HISTORY_SECONDS } from "../base/limits.ts";
 
-export function encodeClientLimit(maxClients: number): Uint8Array {
-  return new Writer(4).u32(maxClients).finish();
-}
+export const encodeClientLimit = encodeU32;
 
 /** @throws Malformed */
 export function decodeClientLimit(body: Uint8Array): number {
-  const reader = new Reader(body);
-  const maxClients = reader.u32();
-  reader.end();
+  const maxClients = decodeU32(body);
   if (maxClients === 0 || maxClients > CLIENTS_MAX) throw new Malformed("CLIENT_LIMIT");
   return maxClients;
 }

@@ -3,6 +3,7 @@
  * writers and digests are latin1 strings.
  */
 import { type Digest, EMPTY, latin1Slice } from "../base/bytes.ts";
+import { writeU32 } from "../base/layout.ts";
 import { KEY_BYTES_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
 
@@ -35,13 +36,6 @@ const NOBODY = "\0".repeat(32);
 export function writeText(target: Uint8Array, at: number, text: string): number {
   for (let index = 0; index < text.length; index++) target[at + index] = text.charCodeAt(index);
   return at + text.length;
-}
-
-function writeU32(target: Uint8Array, at: number, value: number): void {
-  target[at] = value >>> 24;
-  target[at + 1] = value >>> 16;
-  target[at + 2] = value >>> 8;
-  target[at + 3] = value;
 }
 
 function writeU64(target: Uint8Array, at: number, value: number): void {

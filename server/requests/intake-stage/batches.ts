@@ -3,9 +3,9 @@
  * the batches that replicas order), because a message per request would cost more than the worker saves. The buffers
  * are transferred there and back, never copied. Only our own code writes them, so one that cannot be decoded is a bug.
  */
-import { type ByteBuffer, bufferOver, type Digest } from "../../../protocol/base/bytes.ts";
+import { bufferOver, type Digest } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
-import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { Reader, Writer, writeU32 } from "../../../protocol/base/layout.ts";
 import { CLIENT_FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 
 /** `keys` has the 64 bytes of the client's public keys, or is empty if they are unknown. */
@@ -53,13 +53,6 @@ export function encodeRaw(position: number, requests: readonly Raw[]): ArrayBuff
     put(request);
   }
   return buffer;
-}
-
-function writeU32(bytes: ByteBuffer, at: number, value: number): void {
-  bytes[at] = value >>> 24;
-  bytes[at + 1] = value >>> 16;
-  bytes[at + 2] = value >>> 8;
-  bytes[at + 3] = value;
 }
 
 /** The requests are views into `buffer`. */

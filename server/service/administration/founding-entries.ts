@@ -4,7 +4,7 @@
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
-import { Writer } from "../../../protocol/base/layout.ts";
+import { encodeU32, Writer } from "../../../protocol/base/layout.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, SINCE } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
@@ -15,7 +15,6 @@ import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { encodeGrantEntry, FINALLY_REVOKED, type HeldGrant } from "../rights/grants.ts";
 import { GRANT_SPACE, NAME_SPACE, SERVICE_SPACE } from "../state.ts";
 import { writeBase } from "../store/entries.ts";
-import { encodeLevel } from "./level.ts";
 import { type Definition, SETTINGS } from "./settings.ts";
 
 /** If a client has two grants, or a key two names, the later one wins. */
@@ -42,7 +41,7 @@ export function foundingEntries(crypto: Crypto, first: FirstState): (readonly [k
     assert(level >= definition.level, "a first state has only the settings of its level");
     entries.set(definition.entry, definition.encode(value));
   };
-  if (level > FOUNDING_LEVEL) entries.set(LEVEL_ENTRY, encodeLevel(level));
+  if (level > FOUNDING_LEVEL) entries.set(LEVEL_ENTRY, encodeU32(level));
   set(SETTINGS.limit, first.maxClients);
   set(SETTINGS.history, first.history);
   set(SETTINGS.encryption, first.clientsMustEncrypt);

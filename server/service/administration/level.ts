@@ -8,7 +8,7 @@
  */
 
 import { Malformed, QuorateError } from "../../../protocol/base/errors.ts";
-import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { decodeU32, encodeU32 } from "../../../protocol/base/layout.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, levelUnknown } from "../../../protocol/base/levels.ts";
 import { type AdministrationResult, administrationRefused } from "../../../protocol/ordering/administration.ts";
 import type { StoredState } from "../contract.ts";
@@ -58,7 +58,7 @@ export class Level {
 
   writeChanges(state: ReplicatedState): void {
     if (!this.#dirty) return;
-    state.set(LEVEL_ENTRY, encodeLevel(this.#inForce));
+    state.set(LEVEL_ENTRY, encodeU32(this.#inForce));
     this.#dirty = false;
   }
 }
@@ -76,15 +76,9 @@ export function storedLevel(stored: StoredState): number {
   }
 }
 
-export function encodeLevel(level: number): Uint8Array {
-  return new Writer(4).u32(level).finish();
-}
-
 /** @throws Malformed */
 function decodeLevel(value: Uint8Array): number {
-  const reader = new Reader(value);
-  const level = reader.u32();
-  reader.end();
+  const level = decodeU32(value);
   if (level === FOUNDING_LEVEL) throw new Malformed("STORED_LEVEL");
   return level;
 }

@@ -2,7 +2,7 @@
 /** Who made each change, and when (protocol section 12, "Stamps"). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, type Digest, EMPTY, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { Writer } from "../../../../protocol/base/layout.ts";
+import { encodeU32, Writer } from "../../../../protocol/base/layout.ts";
 import { LEVEL_ENTRY } from "../../../../protocol/base/levels.ts";
 import { FRAME_BYTES_MAX, RANGE_DELETED_KEYS_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -17,7 +17,6 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import { filterOf } from "../../../../server/requests/watches/filter.ts";
 import { Reports } from "../../../../server/requests/watches/reports.ts";
-import { encodeLevel } from "../../../../server/service/administration/level.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { SINCE_ENTRY } from "../../../../server/service/state.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
@@ -64,7 +63,7 @@ class Cluster extends Bench {
   #sequence = 0;
 
   static at(level: number): Cluster {
-    return new Cluster({ store: new Map([[LEVEL_ENTRY, encodeLevel(level)]]) });
+    return new Cluster({ store: new Map([[LEVEL_ENTRY, encodeU32(level)]]) });
   }
 
   requestOf(client: Digest, ...commands: StoreCommand[]) {
@@ -111,7 +110,7 @@ class Cluster extends Bench {
 
   setLevel(level: number): void {
     this.write();
-    this.store.set(LEVEL_ENTRY, encodeLevel(level));
+    this.store.set(LEVEL_ENTRY, encodeU32(level));
     this.restart();
   }
 
@@ -120,7 +119,7 @@ class Cluster extends Bench {
     const store: StoredMap = new Map(
       await newestEntries(loadOrigin(this.store, level), { newLevel, revisionOffset: 2 ** 32 }),
     );
-    return new Cluster({ store: store.set(LEVEL_ENTRY, encodeLevel(newLevel)) });
+    return new Cluster({ store: store.set(LEVEL_ENTRY, encodeU32(newLevel)) });
   }
 }
 
