@@ -6,7 +6,7 @@
 import { appendFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { QuorateError } from "../protocol/base/errors.ts";
+import { invalidArgument, QuorateError } from "../protocol/base/errors.ts";
 import { REPLICAS_MAX } from "../protocol/base/limits.ts";
 import { loadServerConfig, type ServerConfig } from "../server/config.ts";
 import { kvService, Replica } from "../server/index.ts";
@@ -22,12 +22,10 @@ const READY_MS_MAX = 60_000;
 const configs = new Map<number, ServerConfig>();
 const running = new Map<number, Replica>();
 
-const invalid = (why: string): QuorateError => new QuorateError("INVALID_ARGUMENT", why);
-
 async function create(directory: string, { replicas, clients }: TestRequest & { type: "create" }): Promise<void> {
   if (!Number.isInteger(replicas) || replicas < 1 || replicas > REPLICAS_MAX)
-    throw invalid(`replicas must be an integer from 1 to ${REPLICAS_MAX}`);
-  if (clients !== "open" && clients !== "listed") throw invalid('clients must be "open" or "listed"');
+    throw invalidArgument(`replicas must be an integer from 1 to ${REPLICAS_MAX}`);
+  if (clients !== "open" && clients !== "listed") throw invalidArgument('clients must be "open" or "listed"');
   const basePort = await freeBasePort(replicas);
   await writeCluster({ directory, replicas, clients, basePort, hosts: [HOST], signedRequests: false });
   // The developer's variables are meant for other replicas, and parallel test files already use all cores.
@@ -69,7 +67,7 @@ async function waitUntilReady(): Promise<void> {
 async function perform(directory: string, request: TestRequest): Promise<void> {
   if (request.type === "create") return await create(directory, request).then(waitUntilReady);
   const config = configs.get(request.id);
-  if (!config) throw invalid(`the id of a replica must be an integer from 0 to ${configs.size - 1}`);
+  if (!config) throw invalidArgument(`the id of a replica must be an integer from 0 to ${configs.size - 1}`);
   if (request.type === "stop") {
     await running.get(request.id)?.stop();
     running.delete(request.id);

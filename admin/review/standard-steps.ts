@@ -6,7 +6,7 @@
 
 import { nameStep, revocationStep } from "../../client/base/client-rights.ts";
 import { bytesOf, type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -89,8 +89,6 @@ function nameSteps(names: readonly KeyName[]): Step[] {
   return [...new Map(names.map((each) => [each.key, nameStep(each)])).values()];
 }
 
-const invalid = (message: string): QuorateError => new QuorateError("INVALID_ARGUMENT", message);
-
 function named(key: Uint8Array | string, name: string | undefined): Step[] {
   return name === undefined ? [] : [nameStep({ key: hex(key), name })];
 }
@@ -101,15 +99,17 @@ function namedGrant(grant: Uint8Array, name: string | undefined): Step {
 }
 
 function upgradeSteps(from: number, to: number): Step[] {
-  if (!Number.isInteger(to) || to > LEVEL_NEWEST) throw invalid(`this release supports levels up to ${LEVEL_NEWEST}`);
+  if (!Number.isInteger(to) || to > LEVEL_NEWEST)
+    throw invalidArgument(`this release supports levels up to ${LEVEL_NEWEST}`);
   if (to <= from) throw new QuorateError("REFUSED", `level ${from} is in force, and the new level must be higher`);
   return Array.from({ length: to - from }, (_, index) => encodeStep("upgrade", from + 1 + index));
 }
 
 function administratorsChange(keys: readonly Uint8Array[], threshold: number): Change {
   const sorted = [...new Map(keys.map((key) => [latin1(key), key]))].sort(([a], [b]) => (a < b ? -1 : 1));
-  if (sorted.length < keys.length) throw invalid("the same administrator key would be listed twice");
-  if (keys.length > ADMINISTRATORS_MAX) throw invalid(`there can be at most ${ADMINISTRATORS_MAX} administrators`);
+  if (sorted.length < keys.length) throw invalidArgument("the same administrator key would be listed twice");
+  if (keys.length > ADMINISTRATORS_MAX)
+    throw invalidArgument(`there can be at most ${ADMINISTRATORS_MAX} administrators`);
   return { type: "administrators", keys: sorted.map(([, key]) => key), threshold };
 }
 
@@ -182,9 +182,10 @@ export function partySteps(crypto: Crypto, context: StepContext, change: PartyCh
 function successorSteps({ view, names }: StepContext, { leaves, joins, successor }: PartyChange): Step[] {
   if (leaves === null || successor === undefined) return [];
   const others = [...administeringParties(view, names), joins?.name].filter((party) => party && party !== leaves);
-  if (others.length === 0) throw invalid("the successor must be another party, but no other administrator has a name");
+  if (others.length === 0)
+    throw invalidArgument("the successor must be another party, but no other administrator has a name");
   if (!others.includes(successor))
-    throw invalid(`the successor must be one of the other parties: ${[...new Set(others)].sort().join(", ")}`);
+    throw invalidArgument(`the successor must be one of the other parties: ${[...new Set(others)].sort().join(", ")}`);
   const put = { type: "put", key: bytesOf(SUCCESSOR_PREFIX + leaves), value: bytesOf(successor) } as const;
   return [encodeStep("apply", { type: "txn", conditions: [], operations: [put] })];
 }
@@ -199,10 +200,12 @@ function requireParties({ view, names }: StepContext, leaves: string | null, joi
   if (leaves !== null && !parties.includes(leaves)) {
     const known =
       parties.length > 0 ? `the parties are ${parties.join(", ")}` : "give them names first with kv name set";
-    throw invalid(`no replica or administrator belongs to a party with this name; ${known}`);
+    throw invalidArgument(`no replica or administrator belongs to a party with this name; ${known}`);
   }
   if (joins && joins.name !== leaves && parties.includes(joins.name)) {
-    throw invalid(`the party ${joins.name} already exists; choose another name, or use kv party replace ${joins.name}`);
+    throw invalidArgument(
+      `the party ${joins.name} already exists; choose another name, or use kv party replace ${joins.name}`,
+    );
   }
 }
 

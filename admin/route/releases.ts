@@ -3,14 +3,12 @@
  * nothing.
  */
 
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 
 /** Null if the member does not answer. */
 export type StatusOf = (member: Member) => Promise<ReportedStatus | null>;
-
-const invalid = (message: string): QuorateError => new QuorateError("INVALID_ARGUMENT", message);
 
 /**
  * A level cannot be lowered, and an UPGRADE that too few members support delays all requests for 30 s (protocol section
@@ -22,9 +20,9 @@ export async function requireEverybody(
   { level, without = [] }: { readonly level: number; readonly without?: readonly ReplicaId[] | undefined },
 ): Promise<void> {
   const stranger = without.find((id) => !memberOf(view, id));
-  if (stranger !== undefined) throw invalid(`--without ${stranger}: this replica is not a member`);
+  if (stranger !== undefined) throw invalidArgument(`--without ${stranger}: this replica is not a member`);
   if (new Set(without).size > view.f)
-    throw invalid(`--without names ${without.length} replicas, but at most ${view.f} may be missing (f)`);
+    throw invalidArgument(`--without names ${without.length} replicas, but at most ${view.f} may be missing (f)`);
   const asked = view.members.filter(({ id }) => !without.includes(id));
   const statuses = await Promise.all(asked.map(statusOf));
   const idsOf = (wanted: (status: ReportedStatus | null) => boolean): ReplicaId[] =>

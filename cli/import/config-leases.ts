@@ -8,7 +8,7 @@
 import type { PutOptions } from "../../client/base/kv-types.ts";
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { printable } from "../terminal/text.ts";
@@ -97,8 +97,4 @@ export class LeaseGuard {
       return { type: "write", condition: { ifRevision: entry.modRevision } };
     return { type: sameBytes(entry.value, value) ? "leave" : "refuse" };
   }
-}
-
-export function hasCode(error: unknown, code: QuorateError["code"]): error is QuorateError {
-  return error instanceof QuorateError && error.code === code;
 }

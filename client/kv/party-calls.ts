@@ -1,7 +1,7 @@
 /** The methods of `Kv` that concern parties (docs/internals/rules.md). */
 
 import { bytesOf, concat, fromHex, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { ADDED_GRANT_BYTES_MAX, KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { consentBytes } from "../../protocol/governance/added-clients.ts";
@@ -75,12 +75,12 @@ export abstract class PartyCalls {
    */
   async offer(key: Key, party: string, options: WriteOptions = {}): Promise<Written> {
     checkCall("offer", options);
-    if (!isPartyName(party)) throw invalid(`${JSON.stringify(party)} is not the name of a party`);
+    if (!isPartyName(party)) throw invalidArgument(`${JSON.stringify(party)} is not the name of a party`);
     const offer = this.#offerKey(key);
     // Without any rule, the offer would be stored as an ordinary key, and become valid once a rule is added.
     const { hasPolicy } = await this.whoami({ signal: options.signal, timeoutMs: options.timeoutMs });
     if (!hasPolicy)
-      throw invalid("only a key covered by a rule of kind owned can be offered, and this cluster has no rules");
+      throw invalidArgument("only a key covered by a rule of kind owned can be offered, and this cluster has no rules");
     const command = { type: "put", key: offer, value: utf8(party), ifRevision: null } as const;
     return this.#parts.commands.write(options, () => command, writtenOf);
   }
@@ -117,14 +117,18 @@ export abstract class PartyCalls {
     const { view, clientId, polling } = commands.service;
     const { crypto } = polling.polls.surroundings;
     const { name } = options;
-    if (!isName(name)) throw invalid(NAME_RULE);
+    if (!isName(name)) throw invalidArgument(NAME_RULE);
     refuseStars([options.read, options.write]);
     const identity = await this.#identityOf(options.identity);
     if (view.administrators.some((key) => sameBytes(key, identity.signKey)))
-      throw invalid("this is an administrator's key, which an application must not get; specify a new key file");
+      throw invalidArgument(
+        "this is an administrator's key, which an application must not get; specify a new key file",
+      );
     const grant = grantBody({ ...options, keys: publicKeysBytes(identity) });
     if (grant.length > ADDED_GRANT_BYTES_MAX)
-      throw invalid(`the rights of an added client are limited to ${ADDED_GRANT_BYTES_MAX} bytes; use fewer prefixes`);
+      throw invalidArgument(
+        `the rights of an added client are limited to ${ADDED_GRANT_BYTES_MAX} bytes; use fewer prefixes`,
+      );
     const signed = consentBytes({ cluster: view.cluster, parent: latin1(fromHex(clientId)) });
     const command = { type: "addClient", grant, name, consent: crypto.signer(identity.signSeed)(signed) } as const;
     await commands.write(options, () => command, requireChanged);
@@ -162,12 +166,10 @@ export abstract class PartyCalls {
   async #identityOf(identity: Identity | string): Promise<Identity> {
     if (typeof identity !== "string") return identity;
     const { keyFile } = this.#parts;
-    if (!keyFile) throw invalid("this connection cannot use key files; pass keys such as newIdentity()");
+    if (!keyFile) throw invalidArgument("this connection cannot use key files; pass keys such as newIdentity()");
     return await keyFile(identity);
   }
 }
-
-const invalid = (message: string): QuorateError => new QuorateError("INVALID_ARGUMENT", message);
 
 function requireChanged(result: StoreResult): void {
   if (result.type !== "clientChanged") throw refusal(result);

@@ -10,7 +10,7 @@
  */
 
 import { EMPTY, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, encodeStoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
@@ -148,10 +148,6 @@ async function commit<T>(
 function keysText(conditions: readonly RevisionCondition[]): string {
   const named = conditions.slice(0, NAMED_KEYS_MAX).map(({ of }) => keyText(latin1(of)));
   return [...named, ...(conditions.length > named.length ? ["another key"] : [])].join(" or ");
-}
-
-function hasCode(error: unknown, code: QuorateError["code"]): error is QuorateError {
-  return error instanceof QuorateError && error.code === code;
 }
 
 function tooLarge(message: string): QuorateError {

@@ -1,7 +1,7 @@
 /** The `tx` that the function of `Kv.transact` gets. It fills an attempt's sets, and notices reads without `await`. */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument } from "../../protocol/base/errors.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { textOfKey } from "../base/arguments.ts";
 import { forRewriting } from "../base/codecs.ts";
@@ -64,10 +64,11 @@ export async function runAttempt<R>(
   const results: { readonly key: Key; readonly value: WatchedRead<unknown> }[] = [];
   const storedValues = new Map<string, Uint8Array | null>();
   const requireScope = <T>(namespace: Namespace<T>): Scope<T> => {
-    if (!isOpen) throw invalid("the transaction has ended; use tx only until the function of transact() returns");
+    if (!isOpen)
+      throw invalidArgument("the transaction has ended; use tx only until the function of transact() returns");
     const scope = findScope(namespace);
     if (scope) return scope;
-    throw invalid('the first argument must be a Kv of the transaction\'s connection, as in tx.get(kv, "key")');
+    throw invalidArgument('the first argument must be a Kv of the transaction\'s connection, as in tx.get(kv, "key")');
   };
   const read = async <T>(namespace: Namespace<T>, key: Key): Promise<T | null> => {
     const scope = requireScope(namespace);
@@ -116,11 +117,13 @@ export async function runAttempt<R>(
     // A key whose read failed cannot be compared, so a fallback value could overwrite it.
     if (reads.errors.length > 0) throw reads.errors[0];
     // As after `keys.forEach(async ...)`: the writes that depend on this read are still missing.
-    if (pending > 0) throw invalid("the function of transact() did not await a tx.get(); nothing was written");
+    if (pending > 0) throw invalidArgument("the function of transact() did not await a tx.get(); nothing was written");
     // As after `{ ...tx.get(kv, key) }`, the writes may have been computed from a promise instead of its value.
     const unused = results.find((each) => !each.value.isAwaited);
     if (unused && writes.drafts.length > 0)
-      throw invalid(`the function of transact() did not await tx.get() of ${shown(unused.key)}; nothing was written`);
+      throw invalidArgument(
+        `the function of transact() did not await tx.get() of ${shown(unused.key)}; nothing was written`,
+      );
     return value;
   } finally {
     isOpen = false;
@@ -129,8 +132,4 @@ export async function runAttempt<R>(
 
 function shown(key: Key): string {
   return typeof key === "string" ? JSON.stringify(key) : ArrayBuffer.isView(key) ? keyText(latin1(key)) : "a key";
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", message);
 }

@@ -1,6 +1,6 @@
 /** Turns the arguments of a reader into the range that an answer must prove, and the request for it. */
 import { hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument } from "../../protocol/base/errors.ts";
 import { PAGE_ENTRIES_MAX } from "../../protocol/proofs/tree-hashes.ts";
 import { type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import { boundOf, continuationKey, countOf, keyOf } from "../base/arguments.ts";
@@ -14,14 +14,10 @@ export interface MirrorRequest {
   readonly target: string;
 }
 
-export function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", message);
-}
-
 /** Rejects unknown options: a misspelt `minRevision` would silently weaken a read. */
 export function refuseOthers(options: object): void {
   const [name] = Object.entries(options).find(([, value]) => value !== undefined) ?? [];
-  if (name !== undefined) throw invalid(`the option ${quoted(name)} is not supported by this mirror call`);
+  if (name !== undefined) throw invalidArgument(`the option ${quoted(name)} is not supported by this mirror call`);
 }
 
 /** Returns the URL with a trailing slash. In a web page it may be relative. */
@@ -32,14 +28,14 @@ export function baseUrl(text: string): string {
     if (/^https?:$/.test(protocol) && username + password + search === "")
       return origin + pathname.replace(/\/?$/, "/");
   } catch {}
-  throw invalid("a mirror URL must start with http:// or https://, and have no password or query");
+  throw invalidArgument("a mirror URL must start with http:// or https://, and have no password or query");
 }
 
 export function requestOf(options: Omit<MirrorPageOptions, keyof MirrorReadOptions>): MirrorRequest {
   const { key, prefix, from, to, limit = 0, continuation, ...others } = options;
   refuseOthers(others);
   if ([key, prefix, from ?? to].filter((given) => given !== undefined).length > 1) {
-    throw invalid("specify either key, or prefix, or from and to");
+    throw invalidArgument("specify either key, or prefix, or from and to");
   }
   const most = Math.min(countOf(limit, "limit") || PAGE_ENTRIES_MAX, PAGE_ENTRIES_MAX);
   if (key !== undefined) {
@@ -49,9 +45,9 @@ export function requestOf(options: Omit<MirrorPageOptions, keyof MirrorReadOptio
   const start = latin1(boundOf(prefix ?? from ?? ""));
   const end = prefix !== undefined ? prefixEnd(start) : to === undefined ? null : latin1(boundOf(to));
   const next = continuation === undefined ? start : latin1(continuationKey(continuation).key);
-  if (next < start) throw invalid("the continuation belongs to another range");
+  if (next < start) throw invalidArgument("the continuation belongs to another range");
   const range = { from: next, to: end };
-  if (end !== null && end <= range.from) throw invalid("the range is empty: its end must be after its start");
+  if (end !== null && end <= range.from) throw invalidArgument("the range is empty: its end must be after its start");
   const bounds = `from=${escaped(range.from)}${end === null ? "" : `&to=${escaped(end)}`}`;
   return { range, limit: most, target: `range?${bounds}&limit=${most}` };
 }

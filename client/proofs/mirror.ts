@@ -4,7 +4,7 @@
  */
 
 import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
-import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { type ErrorCode, invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { encodeChain, encodeLink } from "../../protocol/membership/view-chain.ts";
@@ -20,7 +20,7 @@ import { isInvalidEntry, naming, needsStamps, sifted } from "../commands/invalid
 import { type DownloadLimits, download } from "./download.ts";
 import { type Accepted, MirrorAnswers, viewOf } from "./mirror-answers.ts";
 import { fullnessOf, MirrorOrder } from "./mirror-order.ts";
-import { baseUrl, invalid, type MirrorRequest, refuseOthers, requestOf } from "./mirror-requests.ts";
+import { baseUrl, type MirrorRequest, refuseOthers, requestOf } from "./mirror-requests.ts";
 import type {
   MirrorEntry,
   MirrorFault,
@@ -60,9 +60,10 @@ export class Mirror<T = string> {
     const { urls, maxAgeMs = 60_000, minRevision = 0n, timeoutMs = 10_000, codec, onFault, onLag, ...others } = options;
     refuseOthers(others);
     refuseCrashMode(trust.chain.genesis);
-    if (!Array.isArray(urls) || urls.length === 0) throw invalid("urls must be a list of at least one mirror URL");
+    if (!Array.isArray(urls) || urls.length === 0)
+      throw invalidArgument("urls must be a list of at least one mirror URL");
     if (![maxAgeMs, timeoutMs].every((ms) => typeof ms === "number" && ms > 0)) {
-      throw invalid("maxAgeMs and timeoutMs must be positive numbers of milliseconds");
+      throw invalidArgument("maxAgeMs and timeoutMs must be positive numbers of milliseconds");
     }
     this.#order = new MirrorOrder([...new Set(urls.map(baseUrl))], timeoutMs);
     this.#answers = new MirrorAnswers(trust, { maxAgeMs, minRevision: numberOf(minRevision) });
@@ -88,7 +89,7 @@ export class Mirror<T = string> {
    * @throws QuorateError RECEIPT_INVALID, STALE, NOT_MIRRORED, MIRROR_UNAVAILABLE, DECODE_FAILED, ABORTED
    */
   async get(key: Key, options: MirrorReadOptions = {}): Promise<MirrorEntry<T> | null> {
-    if (key === undefined) throw invalid("the key is missing");
+    if (key === undefined) throw invalidArgument("the key is missing");
     return (await this.page({ ...options, key })).entries[0] ?? null;
   }
 

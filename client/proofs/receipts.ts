@@ -4,7 +4,7 @@
  */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeLink } from "../../protocol/membership/view-chain.ts";
@@ -37,7 +37,8 @@ export async function takeReceipt(
   const after = options.changesAfter === undefined ? null : numberOf(options.changesAfter);
   const graceMs = countOf(options.graceMs ?? 0, "graceMs");
   const named = readRevisionOf(options.revision);
-  if (named !== 0 && after !== null && after > named) throw invalid("changesAfter must not be greater than revision");
+  if (named !== 0 && after !== null && after > named)
+    throw invalidArgument("changesAfter must not be greater than revision");
   if (service.view.mode === "cft") throw declinedError("CRASH_MODE");
   const endMs = clock.monotonicMs() + timeoutOf(options.timeoutMs ?? service.polling.timeoutMs);
   const left = (): CallOptions => ({ signal: options.signal, timeoutMs: Math.max(1, endMs - clock.monotonicMs()) });
@@ -76,27 +77,23 @@ function futureRevision(newest: number, wanted: number): QuorateError {
   return new QuorateError("FUTURE_REVISION", `the store is at revision ${newest}, and has not reached ${wanted}`);
 }
 
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", message);
-}
-
 function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   const { key, ranges, prefix, from, to } = options;
   const ways = [key, ranges, prefix ?? from ?? to].filter((way) => way !== undefined);
-  if (ways.length > 1) throw invalid("specify only one of key, ranges, prefix, or from and to");
+  if (ways.length > 1) throw invalidArgument("specify only one of key, ranges, prefix, or from and to");
   if (ranges !== undefined && !Array.isArray(ranges))
-    throw invalid("ranges must be a list of keys and of { prefix } or { from, to }");
+    throw invalidArgument("ranges must be a list of keys and of { prefix } or { from, to }");
   const asked: readonly (Key | Bounds)[] = ranges ?? [key ?? options];
   if (asked.some(lacksItsKey)) {
-    throw invalid(
+    throw invalidArgument(
       'the key or its bounds are undefined, or ranges contains { key } instead of the key itself; for all keys, use prefix: ""',
     );
   }
   const joined = joinedRanges(asked.map((one) => rangeOf(scope, one)));
   if (joined.length === 0)
-    throw invalid("the range is empty, so a receipt would prove nothing; from must be less than to");
+    throw invalidArgument("the range is empty, so a receipt would prove nothing; from must be less than to");
   if (joined.length <= NOTE_RANGES_MAX) return joined;
-  throw invalid(
+  throw invalidArgument(
     `a receipt has at most ${NOTE_RANGES_MAX} separate ranges, not ${joined.length}; use prefixes, or several receipts`,
   );
 }

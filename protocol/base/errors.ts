@@ -113,6 +113,14 @@ export class QuorateError extends Error {
 }
 recognizeAcrossCopies(QuorateError, "QuorateError");
 
+export function invalidArgument(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", message);
+}
+
+export function hasCode(error: unknown, code: ErrorCode): error is QuorateError {
+  return error instanceof QuorateError && error.code === code;
+}
+
 /**
  * Makes `instanceof type` hold for the errors of every copy of the SDK, since a bundler may load several. `name` must
  * never change.
