@@ -7,7 +7,7 @@ import { ownCopy } from "../client/base/own-copy.ts";
 import { utf8 } from "../protocol/base/bytes.ts";
 import { withOptionalJson } from "../protocol/base/json-form.ts";
 import type { View } from "../protocol/ordering/view.ts";
-import { isOpen } from "./ballots/progress.ts";
+import { isOpen, remaining } from "./ballots/progress.ts";
 import { proposalFileOf, proposalFileText } from "./ballots/proposal-file.ts";
 import type {
   ApproveOptions,
@@ -87,7 +87,7 @@ export class Governance implements AsyncDisposable {
     checkOptions("get", options, CALL);
     return this.route.call(options, async (wait) => {
       const { survey, tally } = await findProposal(this.route, id, wait);
-      if (isOpen(survey.stateOf(tally))) await survey.look(survey.remainingSteps(tally), wait);
+      if (isOpen(survey.stateOf(tally))) await survey.look(remaining(tally.proposal, survey.stepsOf(tally)), wait);
       return survey.infoOf(tally);
     });
   }

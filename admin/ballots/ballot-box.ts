@@ -8,9 +8,8 @@
  *    members list is fetched once, unless the first is slow.
  */
 
-import { aborted, onAbort, pause } from "../../client/base/cancelling.ts";
+import { aborted, onAbort, pause, type WaitOptions } from "../../client/base/cancelling.ts";
 import type { Clock } from "../../client/base/ports.ts";
-import type { WaitOptions } from "../../client/session/session.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";

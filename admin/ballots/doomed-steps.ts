@@ -3,8 +3,9 @@
  * that nobody is asked to sign them.
  */
 
+import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { splitGrant } from "../../protocol/governance/party-access.ts";

@@ -24,9 +24,9 @@ import {
   type SignedStatement,
   statementChecks,
 } from "../../protocol/ordering/administration.ts";
+import { administers } from "../../protocol/ordering/view.ts";
 import { namesGivenBy } from "../review/access.ts";
 import type { ProvenName } from "../review/offline.ts";
-import { administers } from "../review/parties.ts";
 import { hexLines, PROPOSAL_FILE_BYTES_MAX } from "./proposal-file.ts";
 
 /** Appended to the name of the proposal file. */

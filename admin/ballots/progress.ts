@@ -8,10 +8,10 @@ import { quoted, timeText } from "../../client/base/text.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
-import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
+import { type Proposal, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import { decodeUpgrade } from "../../protocol/ordering/administration.ts";
+import { decodeUpgrade, type Statement } from "../../protocol/ordering/administration.ts";
 import { encodeGrant } from "../../protocol/ordering/grants.ts";
 import type { Outcome } from "../reads/reads.ts";
 import { partyOfKey } from "../review/parties.ts";
@@ -170,4 +170,8 @@ export function executableSteps(proposal: Proposal, infos: readonly StepInfo[], 
   return steps.flatMap(({ type }, at) =>
     nowMs <= notAfterMs && infos[at]?.state === "waiting" && !(isCut && type === "reconfigure") ? [at + 1] : [],
   );
+}
+
+export function remaining(proposal: Proposal, infos: readonly StepInfo[]): Statement[] {
+  return statementsOf(proposal).filter((_, at) => infos[at]?.state !== "done");
 }

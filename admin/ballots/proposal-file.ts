@@ -25,9 +25,9 @@ import { isName } from "../../protocol/governance/names.ts";
 import type { Proposal } from "../../protocol/governance/proposal.ts";
 import { firstIssue, keySchema } from "../../protocol/membership/cluster.ts";
 import { decodeChain, encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { administers, type View } from "../../protocol/ordering/view.ts";
 import { namesGivenBy, subjectKeysOf } from "../review/access.ts";
-import { administers, type NamedView, seatKeysOf } from "../review/parties.ts";
+import { type NamedView, seatKeysOf } from "../review/parties.ts";
 import { type AdministratorKey, signWith } from "../signers/signer.ts";
 import { Tallies, type Tally } from "./tally.ts";
 

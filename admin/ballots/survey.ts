@@ -1,15 +1,15 @@
 /** Reads what the cluster knows about proposals, and assembles it for display (protocol section 11). */
 
+import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Ballot } from "../../protocol/governance/ballot.ts";
 import { type Proposal, proposalId, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
-import type { Statement } from "../../protocol/ordering/administration.ts";
+import { administers } from "../../protocol/ordering/view.ts";
 import { type AbsenceSources, warningsBefore } from "../reads/absence.ts";
 import { asUnknown, readPresent } from "../reads/read-present.ts";
 import type { GovernanceReads, Outcome } from "../reads/reads.ts";
-import { administers } from "../review/parties.ts";
 import type { Present } from "../review/present.ts";
 import { type Finding, type ReviewContext, reviewOf } from "../review/review.ts";
 import type { BallotBox } from "./ballot-box.ts";
@@ -145,10 +145,6 @@ export class Survey {
   statesOf(proposal: Proposal): readonly StepInfo[] | undefined {
     const { crypto, session } = this.#sources;
     return this.#steps.get(proposalId(crypto, session.chain.newest.cluster, proposal));
-  }
-
-  remainingSteps(tally: Tally): Statement[] {
-    return statementsOf(tally.proposal).filter((_, at) => this.stepsOf(tally)[at]?.state !== "done");
   }
 
   /** `rivals: false` skips the slow comparison with all other proposals. */

@@ -12,8 +12,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Approval, approvalIn, type Ballot, signsEveryStep } from "../../protocol/governance/ballot.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import type { SignedStatement, Statement } from "../../protocol/ordering/administration.ts";
-import type { View } from "../../protocol/ordering/view.ts";
-import { administers } from "../review/parties.ts";
+import { administers, type View } from "../../protocol/ordering/view.ts";
 
 const ID = /^[0-9a-f]{4,64}$/;
 

@@ -106,25 +106,18 @@ export function sealedBytes({ status, body: bytes }: SealedAnswer): HttpBytes {
   return { problem: why === undefined ? `HTTP ${status}` : `refuses: ${why}`, status };
 }
 
-export async function httpBytes(
-  url: string,
-  options: Limits & {
-    readonly headers?: Record<string, string>;
-    readonly body?: Uint8Array;
-    readonly fetch?: typeof globalThis.fetch;
-  },
-): Promise<HttpBytes> {
-  const { timeoutMs, bytesMax, flow, headers = {}, body, fetch = globalThis.fetch } = options;
+export async function httpBytes(url: string, options: Omit<AdminGet, "asker" | "secret">): Promise<HttpBytes> {
+  const { timeoutMs, bytesMax, flow, body, fetch = globalThis.fetch } = options;
   try {
     const signal = flow?.signal ?? AbortSignal.timeout(timeoutMs);
     const method = body ? { method: "POST", body: Uint8Array.from(body) } : {};
-    const response = await fetch(url, { signal, redirect: "error", headers, ...method });
+    const response = await fetch(url, { signal, redirect: "error", ...method });
     if (!response.ok) {
       await response.body?.cancel();
       const { status } = response;
       return { problem: status === FORBIDDEN ? NEEDS_KEY : `HTTP ${status}`, status };
     }
-    const bytes = await readBody(response, { bytesMax, flow });
+    const bytes = await bodyOf(response, bytesMax, flow);
     return bytes ? { bytes, problem: null } : { problem: "sent an oversized response" };
   } catch (error) {
     return { problem: problemOf(error) };
@@ -132,11 +125,7 @@ export async function httpBytes(
 }
 
 /** Returns null as soon as the body exceeds `bytesMax`, because a faulty replica may stream forever. */
-export function bodyOf(response: Response, bytesMax: number): Promise<Buffer | null> {
-  return readBody(response, { bytesMax });
-}
-
-async function readBody({ body }: Response, { bytesMax, flow }: Omit<Limits, "timeoutMs">): Promise<Buffer | null> {
+export async function bodyOf({ body }: Response, bytesMax: number, flow?: Flow): Promise<Buffer | null> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of body ?? []) {

@@ -1,7 +1,8 @@
 /** Shared code for administrators' statements: required signers, sending, and results (protocol sections 2 and 7). */
 
+import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { unexpected } from "../../client/base/results.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -17,7 +18,7 @@ import {
   signStatement,
 } from "../../protocol/ordering/administration.ts";
 import { decodeListingPage } from "../../protocol/ordering/grants.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { administers, type View } from "../../protocol/ordering/view.ts";
 import { type AdministratorKey, signWith } from "../signers/signer.ts";
 
 /** Higher than every client's id, so that a LIST from here has no clients. */
@@ -29,9 +30,8 @@ export function nextNumber(nowMs: number, highest = 0): number {
   return Math.max(Math.floor(nowMs * 1_000), highest + 1);
 }
 
-export function areAdministrators({ administrators }: View, given: readonly Pick<Identity, "signKey">[]): boolean {
-  const known = new Set(administrators.map(latin1));
-  return given.every(({ signKey }) => known.has(latin1(signKey)));
+export function areAdministrators(view: View, given: readonly Pick<Identity, "signKey">[]): boolean {
+  return given.every(({ signKey }) => administers(view, signKey));
 }
 
 /**

@@ -4,8 +4,9 @@
  * differing.
  */
 
+import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { clientRightsOf } from "../../client/base/client-rights.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import type { Infer } from "../../protocol/base/codec.ts";
 import {

@@ -12,10 +12,10 @@
  *    cannot come from before and after a change that was reverted.
  */
 
-import { aborted, onAbort } from "../../client/base/cancelling.ts";
+import { aborted, onAbort, type WaitOptions } from "../../client/base/cancelling.ts";
 import type { Clock, Scheduled } from "../../client/base/ports.ts";
 import { followToNewest } from "../../client/session/newest-view.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { decode } from "../../protocol/base/codec.ts";
 import { assert, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";

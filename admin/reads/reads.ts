@@ -4,9 +4,10 @@
  * snapshot.
  */
 
+import type { WaitOptions } from "../../client/base/cancelling.ts";
 import type { ClientList } from "../../client/base/client-rights.ts";
 import type { CallOptions } from "../../client/base/kv-types.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { bytesOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";

@@ -49,8 +49,6 @@ export interface DescriptionContext {
   readonly names: Pick<ReadonlyMap<string, string>, "get" | "has">;
   /** True if `names` is empty because they could not be read. */
   readonly namesUnread?: boolean;
-  /** The level in force, if it is known. */
-  readonly level?: number | null;
   /** Views that earlier steps of the same proposal would create. */
   readonly later?: readonly View[];
   /** True if the step is not executed yet, so that advice is useful. */

@@ -3,7 +3,7 @@
  * two names belong to the same party.
  */
 
-import { hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { Finding } from "./finding.ts";
@@ -130,8 +130,4 @@ export function weakThreshold({ view: before }: NamedView, { view }: NamedView):
   const text = `${threshold} of ${keys} administrators would have to sign, so ${f} faulty ${f === 1 ? "one" : "ones"} could ${then} any change`;
   const wasSafe = before.administratorThreshold > Math.max(1, before.f);
   return [{ code: wasSafe && threshold <= f ? "LOW_THRESHOLD" : "THRESHOLD", text }];
-}
-
-export function administers({ administrators }: View, key: Uint8Array): boolean {
-  return administrators.some((each) => sameBytes(each, key));
 }

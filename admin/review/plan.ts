@@ -35,7 +35,6 @@ export interface Sizes {
 
 export interface Plan {
   readonly text: string;
-  readonly view: number;
   readonly next: View;
   readonly before: Sizes;
   readonly after: Sizes;
@@ -57,7 +56,7 @@ export function planOf(crypto: Crypto, view: View, change: Change): Plan {
   const before = sizes(view);
   const after = sizes(made.view);
   const notes = notesOn(view, { change, before, after });
-  return { text: textOf(view, change), view: view.id, next: made.view, before, after, notes };
+  return { text: textOf(view, change), next: made.view, before, after, notes };
 }
 
 function refusalText(view: View, change: Change, refused: RefusalCode): string {

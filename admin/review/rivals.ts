@@ -7,9 +7,8 @@ import { shownName } from "../../protocol/governance/names.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
 import type { Reconfiguration } from "../../protocol/membership/reconfiguration.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { administers, type View } from "../../protocol/ordering/view.ts";
 import { type Finding, STILL_COMPLETABLE } from "./finding.ts";
-import { administers } from "./parties.ts";
 import { reconfigurationsIn } from "./plan.ts";
 
 export interface PendingProposal {

@@ -17,8 +17,15 @@ import { SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
 import { type Change, encodeInvitation, encodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import { decodeGrant, encodeGrant, type Grant } from "../../protocol/ordering/grants.ts";
-import { faultsTolerated, type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { administeringParties, administers, partyOfKey, seatKeysOf } from "./parties.ts";
+import {
+  administers,
+  faultsTolerated,
+  type Member,
+  memberOf,
+  type ReplicaId,
+  type View,
+} from "../../protocol/ordering/view.ts";
+import { administeringParties, partyOfKey, seatKeysOf } from "./parties.ts";
 import { planOf } from "./plan.ts";
 import type { Present } from "./present.ts";
 

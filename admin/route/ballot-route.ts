@@ -1,7 +1,7 @@
 /** The part of the route on which signatures travel as ballots that the replicas keep (protocol section 11). */
 
+import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
-import type { WaitOptions } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";

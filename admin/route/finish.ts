@@ -9,10 +9,10 @@
  * 4. Without `force`, no step is sent that would stop the cluster, by the members' reports just before it.
  */
 
-import { aborted, pause } from "../../client/base/cancelling.ts";
+import { aborted, pause, type WaitOptions } from "../../client/base/cancelling.ts";
 import { levelTooLow } from "../../client/base/results.ts";
 import { followToNewest } from "../../client/session/newest-view.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { NAMED_KEY_BYTES } from "../../protocol/governance/names.ts";

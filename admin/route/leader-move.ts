@@ -1,8 +1,7 @@
 /** Moves the leader, and waits until the new one has taken over. */
 
-import { pause } from "../../client/base/cancelling.ts";
+import { pause, type WaitOptions } from "../../client/base/cancelling.ts";
 import { followToNewest } from "../../client/session/newest-view.ts";
-import type { WaitOptions } from "../../client/session/session.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { FinishOptions } from "../ballots/proposal-info.ts";
 import type { Route } from "./route.ts";

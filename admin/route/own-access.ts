@@ -5,8 +5,9 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type Identity } from "../../protocol/crypto/identity.ts";
 import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
+import { administers } from "../../protocol/ordering/view.ts";
 import type { Finding } from "../review/finding.ts";
-import { administers, type NamedView, partyOfKey } from "../review/parties.ts";
+import { type NamedView, partyOfKey } from "../review/parties.ts";
 import { reconfigurationsIn } from "../review/plan.ts";
 
 export const OWN_REVOCATION: Finding = {

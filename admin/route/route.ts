@@ -8,18 +8,18 @@
  * 3. Only `Finisher` sends steps.
  */
 
-import { withAnySignal } from "../../client/base/cancelling.ts";
+import { type WaitOptions, withAnySignal } from "../../client/base/cancelling.ts";
 import type { CallOptions } from "../../client/base/kv-types.ts";
-import type { Session, WaitOptions } from "../../client/session/session.ts";
+import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { PROPOSAL_VALID_MS_MAX, type Proposal, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
+import { PROPOSAL_VALID_MS_MAX, type Proposal, type Step } from "../../protocol/governance/proposal.ts";
 import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
 import type { SignedStatement } from "../../protocol/ordering/administration.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { administers, type View } from "../../protocol/ordering/view.ts";
 import { BallotBox } from "../ballots/ballot-box.ts";
-import { isOpen, stateOf, WAITING } from "../ballots/progress.ts";
+import { isOpen, remaining, stateOf, WAITING } from "../ballots/progress.ts";
 import type { FinishOptions, ProposeOptions, StepInfo } from "../ballots/proposal-info.ts";
 import { progressOf, Survey } from "../ballots/survey.ts";
 import { type Approved, Tallies } from "../ballots/tally.ts";
@@ -28,7 +28,6 @@ import { type MemberProblem, MemberRequests } from "../members/member-requests.t
 import { READY_WAIT_MS } from "../members/readiness.ts";
 import { areAdministrators, readHighest, requireAdministrators, submitStatement } from "../members/statements.ts";
 import { GovernanceReads } from "../reads/reads.ts";
-import { administers } from "../review/parties.ts";
 import { reviewOf } from "../review/review.ts";
 import { type AdministratorKey, isIdentity } from "../signers/signer.ts";
 import {
@@ -305,8 +304,4 @@ export class Route {
     const slowMs = changesView || !this.voters.every(isIdentity) ? SLOW_MS : 0;
     return Math.min(VALID_MS + steps.length * timeoutMs + slowMs + (changesView ? waitMs : 0), PROPOSAL_VALID_MS_MAX);
   }
-}
-
-function remaining(proposal: Proposal, states: readonly StepInfo[]): Step[] {
-  return statementsOf(proposal).filter((_, at) => states[at]?.state !== "done");
 }

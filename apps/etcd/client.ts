@@ -1,10 +1,5 @@
 /** Reads from a real etcd, for `kv import --from-etcd`. It speaks gRPC, because etcd's JSON gateway may be off. */
-import {
-  type ClientHttp2Session,
-  connect,
-  type IncomingHttpHeaders,
-  type SecureClientSessionOptions,
-} from "node:http2";
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import querystring from "node:querystring";
 import { setTimeout as sleep } from "node:timers/promises";
 import type Long from "long";
@@ -15,15 +10,7 @@ import { authenticationOff, EtcdError, status } from "./errors.ts";
 import { FrameReader, frameOf } from "./grpc-frames.ts";
 import type { Bounds } from "./key-range.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
-import { v2KeysAt } from "./v2-keys.ts";
-
-export interface EtcdClientOptions {
-  readonly url: string;
-  readonly tls: SecureClientSessionOptions;
-  readonly user: { readonly name: string; readonly password: string } | null;
-  /** Idle timeout for each call to etcd. */
-  readonly timeoutMs: number;
-}
+import { type EtcdClientOptions, v2KeysAt } from "./v2-keys.ts";
 
 export interface EtcdEntry {
   readonly key: Uint8Array;

@@ -8,15 +8,16 @@ import { z } from "zod";
 const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
 const listingSchema = z.object({ node: z.object({ nodes: z.array(z.object({ key: z.string() })).default([]) }) });
 
-export interface V2Access {
+export interface EtcdClientOptions {
   readonly url: string;
   readonly tls: SecureClientSessionOptions;
   readonly user: { readonly name: string; readonly password: string } | null;
+  /** Idle timeout for each call to etcd. */
   readonly timeoutMs: number;
 }
 
 /** The top-level keys and directories; none if the API is off. Null if they cannot be listed. */
-export async function v2KeysAt({ url, tls, user, timeoutMs }: V2Access): Promise<string[] | null> {
+export async function v2KeysAt({ url, tls, user, timeoutMs }: EtcdClientOptions): Promise<string[] | null> {
   const get = url.startsWith("https:") ? httpsGet : httpGet;
   const auth = user && `${user.name}:${user.password}`;
   const options = { secureContext: tls.secureContext, auth, agent: false, signal: AbortSignal.timeout(timeoutMs) };

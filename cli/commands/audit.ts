@@ -3,7 +3,7 @@
 import { Command, InvalidArgumentError, Option } from "commander";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isName } from "../../protocol/governance/names.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { anyClusterOption } from "../input/trust.ts";
@@ -57,8 +57,7 @@ function followCommand(io: Io): Command {
       }),
     )
     .action(async (directory: string, options: { once?: true; every?: number; origin?: string }, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { once = false, every: everyMs = EVERY_MS, origin = null } = options;
       const { followCluster } = await import("../audit/follow-command.ts");
       await followCluster(io, globals, { directory, once, everyMs, origin, format });
@@ -94,8 +93,7 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
         options: { formerView?: true; anyCluster?: true },
         command: Command,
       ) => {
-        const globals = globalsOf(command);
-        const format = requireFormat(globals, ["simple", "json"]);
+        const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
         const { checkArchive } = await import("../audit/check-command.ts");
         end(await checkArchive(io, globals, { ...options, directory, files, format }));
       },

@@ -4,7 +4,7 @@ import { Command, Option } from "commander";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { BenchOptions } from "../bench/run.ts";
 import { KEYS_DEFAULT, KEYS_MAX, type Mix, parseMix, type Workload } from "../bench/workload.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { integerIn, numberIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -89,8 +89,7 @@ export function benchCommand(io: Io): Command {
       }),
     )
     .action(async (options: BenchOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "table", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       const connections = options.connections ?? options.clients;
       if (connections > options.clients) {
         throw usageError(`--connections ${connections} must not exceed --clients ${options.clients}`);

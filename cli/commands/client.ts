@@ -1,6 +1,6 @@
 /** `kv client`: shows and changes the clients and their rights, which administrators and parties decide. */
 
-import { Argument, Command, InvalidArgumentError, Option } from "commander";
+import { Command, InvalidArgumentError, Option } from "commander";
 import type { ClientRights } from "../../client/base/client-rights.ts";
 import { refuseStars } from "../../client/base/stars.ts";
 import { quotedBytes } from "../../client/base/text.ts";
@@ -25,15 +25,12 @@ import { governed, type Invocation, invocationOf, reading } from "../proposal/co
 import { clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, parseName, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
+import { parseExpiry } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { listCommand } from "./client-list.ts";
-
-const DAY_MS = 24 * 60 * 60 * 1000;
-const UNIT_MS = { m: 60_000, h: 3_600_000, d: DAY_MS } as const;
-const EXPIRES_MS_MAX = 3_650 * DAY_MS;
 
 interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
   readonly name?: string;
@@ -77,11 +74,10 @@ function withRights(command: Command): Command {
     .addOption(base64Option())
     .addOption(hexPrefixes("--read-hex <prefix...>", "like --read, but in hexadecimal"))
     .addOption(hexPrefixes("--write-hex <prefix...>", "like --write, but in hexadecimal"))
-    .addOption(
-      new Option(
-        "--expires <duration>",
-        "how long the rights last, in minutes, hours or days: 90m, 12h, 30d (default: no expiry)",
-      ).argParser(parseExpiry),
+    .option(
+      "--expires <duration>",
+      "how long the rights last, in minutes, hours or days: 90m, 12h, 30d (default: no expiry)",
+      parseExpiry,
     );
 }
 
@@ -314,7 +310,7 @@ async function clientMeant(invocation: Invocation, options: ProposeOptions, word
 function limitCommand(io: Io): Command {
   return settingCommand("limit")
     .description("set the maximum number of clients (maxClients)")
-    .addArgument(new Argument("<clients>", "from 1 to 1000000").argParser(integerIn({ min: 1, max: CLIENTS_MAX })))
+    .argument("<clients>", "from 1 to 1000000", integerIn({ min: 1, max: CLIENTS_MAX }))
     .addHelpText(
       "after",
       helpTail({
@@ -372,14 +368,4 @@ function parseHex(text: string): Uint8Array {
   if (text.length % 2 !== 0 || !/^[0-9a-fA-F]*$/.test(text))
     throw new InvalidArgumentError("Expected pairs of hexadecimal digits.");
   return fromHex(text);
-}
-
-function parseExpiry(text: string): number {
-  const match = /^(\d{1,7})(m|h|d)$/.exec(text);
-  if (!match) throw new InvalidArgumentError("Expected a number of minutes, hours or days: 90m, 12h, 30d.");
-  const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS];
-  const durationMs = Number(amount) * UNIT_MS[unit];
-  if (durationMs < UNIT_MS.m || durationMs > EXPIRES_MS_MAX)
-    throw new InvalidArgumentError("It must be from 1m to 3650d.");
-  return durationMs;
 }

@@ -16,7 +16,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_SUPPORTED_MIN } from "../../protocol/base/levels.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
-import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
 import { governed } from "../proposal/connection.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -76,8 +76,7 @@ export function etcdCommand(io: Io): Command {
       }),
     )
     .action(async (options: EtcdOptions, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple"]);
+      const { globals } = globalsAndFormat(command, ["simple"]);
       const wanted = listenOptions(options);
       const session = { timeoutMs: TIMEOUT_MS };
       const connect = () => openKv(globals, io, session);

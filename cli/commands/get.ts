@@ -135,9 +135,7 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("delete"))
     .description("delete a key")
     .addArgument(bytesArgument("[key]", "key, 1 to 4096 bytes"))
-    .addOption(
-      new Option("--if-revision <revision>", "delete only if the key is at this revision").argParser(parseRevision),
-    )
+    .option("--if-revision <revision>", "delete only if the key is at this revision", parseRevision)
     .addOption(bytesOption("--prefix <prefix>", "delete all keys with this prefix instead of a single key"))
     .addOption(receiptOption())
     .addOption(base64Option())

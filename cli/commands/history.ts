@@ -1,13 +1,13 @@
 /** `kv history` prints the versions of a key, `kv count` counts keys, and `kv compact` deletes old history. */
-import { Argument, Command, Option } from "commander";
+import { Command } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
-import { refusal } from "../../client/base/results.ts";
+import { requireResult } from "../../client/base/results.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { stripAdvice } from "../../protocol/store/refusal-messages.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { namedList } from "../cluster/writer-names.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { limitOption, parseRevision } from "../input/numbers.ts";
@@ -34,7 +34,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
     .description("list the retained versions of a key, newest first")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addOption(limitOption("versions"))
-    .addOption(new Option("--before <revision>", "only versions before this revision").argParser(parseRevision))
+    .option("--before <revision>", "only versions before this revision", parseRevision)
     .option("--keys-only", "omit the values")
     .addOption(stampsOption())
     .addOption(base64Option())
@@ -53,8 +53,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
       }),
     )
     .action(async (key: string, options: HistoryCommandOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json", "table"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       const keyBytes = keyArgument(key, options);
       const { limit, before, keysOnly, consistency } = options;
       const stamps = options.stamps ?? format === "json";
@@ -128,7 +127,7 @@ export function countCommand(io: Io): Command {
 export function compactCommand(io: Io): Command {
   return withJointOptions(new Command("compact"), { compares: false })
     .description("discard the history before a revision (needs all rights, or --propose)")
-    .addArgument(new Argument("[revision]", "oldest revision that remains readable").argParser(parseRevision))
+    .argument("[revision]", "oldest revision that remains readable", parseRevision)
     .option("--all", "discard all history before the current revision")
     .addHelpText(
       "after",
@@ -151,10 +150,9 @@ export function compactCommand(io: Io): Command {
         return await submitJoint(io, command, { type: "compact", revision: before });
       }
       const oldest = await withKv(globals, io, async (kv) =>
-        settledWrite(kv, kv.compact(revision ?? (await kv.historyState()).revision), (result) => {
-          if (result.type !== "compacted") throw refusal(result);
-          return BigInt(result.oldest);
-        }),
+        settledWrite(kv, kv.compact(revision ?? (await kv.historyState()).revision), (result) =>
+          BigInt(requireResult("compacted", result).oldest),
+        ),
       ).catch((error: unknown) => {
         if (!(error instanceof QuorateError && error.code === "NOT_PERMITTED")) throw error;
         throw new QuorateError(

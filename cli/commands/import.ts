@@ -18,7 +18,7 @@ import { withLoadingCommands } from "../import/other-cluster.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
 import type { Source } from "../import/sources.ts";
 import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
-import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
@@ -143,8 +143,7 @@ export function importCommand(io: Io): Command {
       }),
     )
     .action(async (file: string | undefined, options: ImportOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { fromEtcd } = options;
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
       if (options.prefix === "") throw usageError("--prefix is empty; is a variable not set? For no prefix, omit it");
@@ -358,8 +357,7 @@ export function exportCommand(io: Io): Command {
       }),
     )
     .action(async (options: ExportOptions, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple", "json"]);
+      const { globals } = globalsAndFormat(command, ["simple", "json"]);
       const { consistency, revision, format, nested } = options;
       if (nested && format !== "json" && format !== "yaml") throw usageError("--nested needs --format json or yaml");
       if (options.leasedKeys && !format) throw usageError("--leased-keys needs --format; JSON lines record leases");

@@ -76,34 +76,23 @@ const FOUNDING_OPTIONS = [
 ] as const;
 
 export function addClusterOptions(command: Command): Command {
-  const number = (flags: string, text: string, range: { min: number; max: number }): Option =>
-    new Option(flags, text).argParser(integerIn(range));
   return command
     .addOption(
       new Option("--mode <mode>", "bft: tolerates Byzantine (arbitrarily faulty) replicas; cft: tolerates only crashes")
         .choices(["bft", "cft"])
         .default("bft"),
     )
-    .addOption(
-      number(
-        "--replicas <n>",
-        "number of replicas; tolerating f faults takes 3f+1 in bft mode and 2f+1 in cft mode (default: 4 in bft, 3 in cft)",
-        {
-          min: 1,
-          max: 64,
-        },
-      ),
+    .option(
+      "--replicas <n>",
+      "number of replicas; tolerating f faults takes 3f+1 in bft mode and 2f+1 in cft mode (default: 4 in bft, 3 in cft)",
+      integerIn({ min: 1, max: 64 }),
     )
     .addOption(new Option("--dir <dir>", "directory to create").default(DEFAULT_DIRECTORY))
-    .addOption(
-      number(
-        "--base-port <port>",
-        "replica N uses this port + 10N for clients, the next port for peers, and the one after that for admin HTTP",
-        {
-          min: 1,
-          max: 65_533,
-        },
-      ).default(7_000),
+    .option(
+      "--base-port <port>",
+      "replica N uses this port + 10N for clients, the next port for peers, and the one after that for admin HTTP",
+      integerIn({ min: 1, max: 65_533 }),
+      7_000,
     )
     .addOption(
       new Option(
@@ -113,15 +102,16 @@ export function addClusterOptions(command: Command): Command {
         .choices(["plain", "malicious"])
         .default("plain"),
     )
-    .addOption(
-      number("--rotation <k>", `with --fault-model malicious: number of instances per leader (${ROTATION_DEFAULT})`, {
-        min: 1,
-        max: ROTATION_MAX,
-      }),
+    .option(
+      "--rotation <k>",
+      `with --fault-model malicious: number of instances per leader (${ROTATION_DEFAULT})`,
+      integerIn({ min: 1, max: ROTATION_MAX }),
     )
     .addOption(
       // For tests, which need clusters at the levels of stored data.
-      number("--level <level>", "the cluster's level", { min: 0, max: LEVEL_NEWEST }).hideHelp(),
+      new Option("--level <level>", "the cluster's level")
+        .argParser(integerIn({ min: 0, max: LEVEL_NEWEST }))
+        .hideHelp(),
     )
     .addOption(
       new Option(
@@ -136,10 +126,11 @@ export function addClusterOptions(command: Command): Command {
 
 export function initCommand(io: Io): Command {
   return addClusterOptions(new Command("init").description("create the configuration and keys for a new cluster"))
-    .addOption(
-      new Option("--host <hosts>", "one host for all replicas, or a comma-separated list with one host per replica")
-        .argParser((hosts) => hosts.split(",").map(parseHost).join(","))
-        .default("127.0.0.1"),
+    .option(
+      "--host <hosts>",
+      "one host for all replicas, or a comma-separated list with one host per replica",
+      (hosts) => hosts.split(",").map(parseHost).join(","),
+      "127.0.0.1",
     )
     .option(
       "--same-ports",
@@ -156,17 +147,15 @@ export function initCommand(io: Io): Command {
     )
     .addOption(anyClusterOption("snapshot"))
     .option("--join", "create the files for a new replica of the cluster in --cluster; then add it with kv view add")
-    .addOption(
-      new Option(
-        "--id <id>",
-        "with --join: id of the new replica (default: the next unused id, according to the local files)",
-      ).argParser(integerIn({ min: 0, max: 65_535 })),
+    .option(
+      "--id <id>",
+      "with --join: id of the new replica (default: the next unused id, according to the local files)",
+      integerIn({ min: 0, max: 65_535 }),
     )
-    .addOption(
-      new Option(
-        "--replaces <id>",
-        "with --join: id of the replica that the new one will replace (kv view replace); it may use the same address",
-      ).argParser(integerIn({ min: 0, max: 65_535 })),
+    .option(
+      "--replaces <id>",
+      "with --join: id of the replica that the new one will replace (kv view replace); it may use the same address",
+      integerIn({ min: 0, max: 65_535 }),
     )
     .option(
       "--rotate-key [node.yaml]",

@@ -1,6 +1,6 @@
 /** `kv leader`: moves the leader to another replica. */
 
-import { Argument, Command } from "commander";
+import { Command } from "commander";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
@@ -24,7 +24,7 @@ export function leaderCommand(io: Io): Command {
 function moveCommand(io: Io): Command {
   return settingCommand("move")
     .description("transfer leadership to another replica without losing requests")
-    .addArgument(new Argument("<id>", "id of the new leader").argParser(integerIn({ min: 0, max: 65_535 })))
+    .argument("<id>", "id of the new leader", integerIn({ min: 0, max: 65_535 }))
     .addHelpText(
       "after",
       helpTail({

@@ -10,7 +10,7 @@ import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { parseLease } from "../input/numbers.ts";
 import { parseTtl } from "../terminal/duration.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
@@ -38,11 +38,7 @@ interface Granted {
 function grantCommand(io: Io): Command {
   return new Command("grant")
     .description("create a lease")
-    .addArgument(
-      new Argument("<seconds>", `TTL: at least ${LEASE_SECONDS_MIN} seconds, or a duration such as 10m`).argParser(
-        parseTtl,
-      ),
-    )
+    .argument("<seconds>", `TTL: at least ${LEASE_SECONDS_MIN} seconds, or a duration such as 10m`, parseTtl)
     .addHelpText(
       "after",
       helpTail({
@@ -169,8 +165,7 @@ function listCommand(io: Io): Command {
       }),
     )
     .action(async (_options: object, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json", "table"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       await withKv(globals, io, (kv) => writeLeases(io, format, kv.leases()));
     });
 }

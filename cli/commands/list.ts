@@ -4,7 +4,7 @@ import type { Child, Consistency, Entry, KeyEntry } from "../../client/base/kv-t
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
@@ -48,8 +48,7 @@ export function listCommand(io: Io): Command {
       }),
     )
     .action(async (given: string | undefined, options: ListOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       if (given !== undefined && options.prefix !== undefined) throw usageError("specify PREFIX or --prefix, not both");
       if (options.delimiter === "") throw usageError("--delimiter is empty; kv range lists all levels");
       const { limit, keysOnly, owner, consistency, revision } = options;

@@ -5,14 +5,14 @@
  * - Its remaining processes are terminated before the lock is released. Only its daemons outlive a normal exit.
  * - If this process is killed or stopped, its guard terminates the command.
  */
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import { onAbort } from "../../client/base/cancelling.ts";
 import type { Lock } from "../../client/locking/lock.ts";
 import { textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { checkKey } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { startGuard } from "../running/guarding.ts";
@@ -45,11 +45,10 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
     .usage("[options] <name> -- COMMAND...")
     .argument("<name>", "lock name; the lock's keys are NAME/...")
     .argument("[command...]", "after --: the command to run")
-    .addOption(
-      new Option(
-        "--wait <duration>",
-        "how long to wait for the lock; 0 tries once without waiting (default: forever)",
-      ).argParser((text) => (/^0+(ms|s|m|h)?$/.test(text) ? 0 : parseDurationMs(text))),
+    .option(
+      "--wait <duration>",
+      "how long to wait for the lock; 0 tries once without waiting (default: forever)",
+      (text) => (/^0+(ms|s|m|h)?$/.test(text) ? 0 : parseDurationMs(text)),
     )
     .option(
       "-E, --conflict-exit-code <code>",
@@ -76,8 +75,7 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
       }),
     )
     .action(async (_name: string, _words: unknown, options: LockOptions, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple"]);
+      const { globals } = globalsAndFormat(command, ["simple"]);
       const { own, after: words } = wordsOf(command);
       const [name = ""] = own;
       if (own.length !== 1 || !words?.length) {

@@ -1,7 +1,7 @@
 /** `kv mirror`: serves one prefix with proofs over HTTP (docs/operating/mirrors.md). */
 import { Command, InvalidArgumentError, Option } from "commander";
 import { mirroredFault } from "../../protocol/config/mirrored.ts";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
@@ -44,8 +44,7 @@ export function mirrorCommand(io: Io): Command {
       }),
     )
     .action(async (options: MirrorOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const prefix = options.all ? "" : options.prefix;
       if (prefix === undefined) throw usageError("specify --prefix, or serve every key with --all");
       const fault = mirroredFault([prefix]);

@@ -10,19 +10,16 @@ import type { FoundOptions } from "../party/settings.ts";
 import type { Io } from "../terminal/io.ts";
 
 export function foundCommand(io: Io): Command {
-  const number = (flags: string, text: string, range: { min: number; max: number }): Option =>
-    new Option(flags, text).argParser(integerIn(range));
   const choice = (flags: string, text: string, choices: readonly string[]): Option =>
     new Option(flags, text).choices(choices);
   return new Command("found")
     .description("found a cluster from the party files of all parties, and print its fingerprint")
     .argument("<files...>", "the other parties' files; may include your own")
     .option("--dir <dir>", "the directory that kv party init created", DEFAULT_DIRECTORY)
-    .addOption(
-      number("--threshold <t>", "how many parties must approve a change (default: a quorum)", {
-        min: 1,
-        max: ADMINISTRATORS_MAX,
-      }),
+    .option(
+      "--threshold <t>",
+      "how many parties must approve a change (default: a quorum)",
+      integerIn({ min: 1, max: ADMINISTRATORS_MAX }),
     )
     .addOption(
       choice(
@@ -33,20 +30,18 @@ export function foundCommand(io: Io): Command {
     )
     .option("--quota <size>", "the default quota of each party, such as 1GiB", parseSize)
     .option("--no-quota", "let each party store any amount; several parties must choose this or --quota")
-    .addOption(
-      number("--level <level>", "accept this lower level, which an older party file causes", {
-        min: 0,
-        max: LEVEL_NEWEST,
-      }),
+    .option(
+      "--level <level>",
+      "accept this lower level, which an older party file causes",
+      integerIn({ min: 0, max: LEVEL_NEWEST }),
     )
     .addOption(
       choice("--mode <mode>", "bft (the default): tolerates Byzantine replicas; cft: only crashes", ["bft", "cft"]),
     )
-    .addOption(
-      number("--faults <f>", "number of faulty replicas to tolerate (default: as many as possible, and at least 1)", {
-        min: 0,
-        max: ADMINISTRATORS_MAX,
-      }),
+    .option(
+      "--faults <f>",
+      "number of faulty replicas to tolerate (default: as many as possible, and at least 1)",
+      integerIn({ min: 0, max: ADMINISTRATORS_MAX }),
     )
     .addOption(
       choice(
@@ -55,11 +50,10 @@ export function foundCommand(io: Io): Command {
         ["plain", "malicious"],
       ),
     )
-    .addOption(
-      number("--rotation <k>", `with --fault-model malicious: number of instances per leader (${ROTATION_DEFAULT})`, {
-        min: 1,
-        max: ROTATION_MAX,
-      }),
+    .option(
+      "--rotation <k>",
+      `with --fault-model malicious: number of instances per leader (${ROTATION_DEFAULT})`,
+      integerIn({ min: 1, max: ROTATION_MAX }),
     )
     .option("--signed-requests", "require clients to sign every request")
     .addOption(mirroredOption())

@@ -13,6 +13,7 @@ import {
   chooseCluster,
   DEFAULT_DIRECTORY,
   type Globals,
+  globalsAndFormat,
   globalsOf,
   helpTail,
   requireFormat,
@@ -72,10 +73,11 @@ function partyInitCommand(io: Io): Command {
       parseHost,
     )
     .option("--dir <dir>", "directory to create", DEFAULT_DIRECTORY)
-    .addOption(
-      new Option("--base-port <port>", "client port; the next port is for peers, and the one after that for admin HTTP")
-        .argParser(integerIn({ min: 1, max: 65_533 }))
-        .default(7_000),
+    .option(
+      "--base-port <port>",
+      "client port; the next port is for peers, and the one after that for admin HTTP",
+      integerIn({ min: 1, max: 65_533 }),
+      7_000,
     )
     .option("--admin-key <file>", "public key for ssh-agent or --sign-command; writes admin.pub instead of admin.key")
     .option("--join", "join the running cluster given by --cluster instead of founding one")
@@ -185,8 +187,7 @@ function fingerprintCommand(io: Io): Command {
       }),
     )
     .action(async (_: unknown, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { file } = chooseCluster(globals);
       const fingerprint = await fingerprintText(file);
       await writeOut(

@@ -1,6 +1,6 @@
 /** `kv proposal`: administrative changes that await approval, and the log of executed ones (protocol section 11). */
 
-import { Argument, Command, InvalidArgumentError, Option } from "commander";
+import { Argument, Command, InvalidArgumentError } from "commander";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
@@ -176,7 +176,7 @@ function logCommand(io: Io): Command {
   return new Command("log")
     .description("list executed changes, newest first, with their times and signers")
     .option(...READER_KEY_OPTION)
-    .addOption(new Option("--limit <n>", "show only the newest n").argParser(integerIn({ min: 1, max: 1_000_000 })))
+    .option("--limit <n>", "show only the newest n", integerIn({ min: 1, max: 1_000_000 }))
     .addHelpText(
       "after",
       helpTail({

@@ -43,9 +43,7 @@ export function putCommand(io: Io): Command {
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
     .addOption(fileOption())
-    .addOption(
-      new Option("--if-revision <revision>", "write only if the key is at this revision").argParser(parseRevision),
-    )
+    .option("--if-revision <revision>", "write only if the key is at this revision", parseRevision)
     .option("--if-absent", "write only if the key does not exist")
     .addOption(leaseOption())
     .addOption(ttlOption())

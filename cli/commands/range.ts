@@ -5,7 +5,7 @@ import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { namedList } from "../cluster/writer-names.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
@@ -65,8 +65,7 @@ export function rangeCommand(io: Io): Command {
       }),
     )
     .action(async (options: RangeOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json", "table"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       const range = rangeOf(options);
       const { consistency } = options;
       const list = async (entries: AsyncIterable<ShownEntry>): Promise<void> => {

@@ -2,7 +2,7 @@
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
 import { withKv } from "../cluster/session.ts";
-import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
 import { base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
@@ -27,14 +27,8 @@ export function receiptCommand(io: Io): Command {
     .addOption(bytesOption("--from <key>", "start of the key range (inclusive)"))
     .addOption(bytesOption("--to <key>", "end of the key range (exclusive)"))
     .addOption(new Option("--all", "every key, with its value").conflicts(["prefix", "from", "to"]))
-    .addOption(
-      new Option("--revision <revision>", "prove the keys as they were at this revision").argParser(parseRevision),
-    )
-    .addOption(
-      new Option("--changes-after <revision>", "prove the changes after this revision instead of the keys").argParser(
-        parseAfter,
-      ),
-    )
+    .option("--revision <revision>", "prove the keys as they were at this revision", parseRevision)
+    .option("--changes-after <revision>", "prove the changes after this revision instead of the keys", parseAfter)
     .option("--file <file>", "write the receipt to this file instead of stdout")
     .addOption(base64Option())
     .addHelpText(
@@ -55,8 +49,7 @@ export function receiptCommand(io: Io): Command {
       }),
     )
     .action(async (key: string | undefined, options: ReceiptCommandOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json", "raw"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json", "raw"]);
       const { revision, changesAfter } = options;
       if (revision !== undefined && changesAfter !== undefined && changesAfter > revision) {
         throw usageError("--changes-after must not be greater than --revision");

@@ -10,7 +10,7 @@ import { type BytesKv, withKv } from "../cluster/session.ts";
 import { INERT_POLICY } from "../import/arrival.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
@@ -42,9 +42,7 @@ export function restoreCommand(io: Io): Command {
     .description("return the keys with a prefix to their state in a backup or at an earlier revision")
     .argument("[file]", "an export, a snapshot of this cluster, or another file that kv import reads; - for stdin")
     .addOption(bytesOption("--prefix <prefix>", "the keys to restore (required)"))
-    .addOption(
-      new Option("--revision <revision>", "restore from this revision instead of a file").argParser(parseRevision),
-    )
+    .option("--revision <revision>", "restore from this revision instead of a file", parseRevision)
     .addOption(
       new Option("--format <format>", "make the prefix equal to a configuration file, read as by kv import")
         .choices(CONFIG_FORMATS)
@@ -88,8 +86,7 @@ export function restoreCommand(io: Io): Command {
       }),
     )
     .action(async (file: string | undefined, options: RestoreOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const prefix = argumentIn(options.prefix ?? "", options, "--prefix");
       if (prefix.length === 0)
         throw usageError(

@@ -9,7 +9,7 @@ import { type ClusterChoice, knownView, newestFile } from "../../client/files/kn
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { withKv } from "../cluster/session.ts";
-import { DEFAULT_TIMEOUT_MS, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { DEFAULT_TIMEOUT_MS, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
@@ -47,8 +47,7 @@ function showCommand(io: Io): Command {
       }),
     )
     .action(async (_options: object, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { oldest, revision, ...limits } = await withKv(globals, io, (kv) => kv.historyState());
       const json = { oldest: String(oldest), revision: String(revision), ...limits };
       const text = `revisions ${oldest} to ${revision} can be read\n${historyText(limits)}\n`;

@@ -6,7 +6,15 @@ import { Command, Option } from "commander";
 import type { Saved, SavePhase } from "../../apps/backup/index.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
-import { chooseCluster, chooseIdentity, globalsOf, helpTail, namedCluster, requireFormat } from "../input/globals.ts";
+import {
+  chooseCluster,
+  chooseIdentity,
+  globalsAndFormat,
+  globalsOf,
+  helpTail,
+  namedCluster,
+  requireFormat,
+} from "../input/globals.ts";
 import { anyClusterOption, trustedCluster } from "../input/trust.ts";
 import { deliver, destinationAt, refuseOlderState, refuseOtherFile } from "../snapshot/destination.ts";
 import { DOUBTS, keepDoubted } from "../snapshot/doubted.ts";
@@ -60,8 +68,7 @@ function saveCommand(io: Io): Command {
       }),
     )
     .action(async (path: string, options: { stale?: true }, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const destination = destinationAt(path, io);
       const choice = chooseCluster(globals);
       refuseOtherFile(destination, choice.file.clusterId);
@@ -135,8 +142,7 @@ function verifyCommand(io: Io): Command {
       }),
     )
     .action(async (path: string, options: { formerView?: true; anyCluster?: true }, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { knownViews, withVerified } = await import("../snapshot/verified.ts");
       const text = await import("../snapshot/text.ts");
       const choice = trustedCluster(globals, path, options);
@@ -210,8 +216,7 @@ function dumpCommand(io: Io): Command {
       }),
     )
     .action(async (path: string, options: { anyCluster?: true }, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple", "json"]);
+      const { globals } = globalsAndFormat(command, ["simple", "json"]);
       const { knownViews, withVerified } = await import("../snapshot/verified.ts");
       const { sizeText, warningsText } = await import("../snapshot/text.ts");
       const { writeDump } = await import("../snapshot/dump.ts");

@@ -17,7 +17,7 @@ import { credibleExecuted, listAbsences, listFaults } from "../cluster/health.ts
 import type { Probed } from "../cluster/probe-answers.ts";
 import { networkOf } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
-import { chooseCluster, clusterPathOf, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, clusterPathOf, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, reading } from "../proposal/connection.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
@@ -83,10 +83,10 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       "repeat until Ctrl-C: refreshes the table on a terminal, else appends one line per replica for each report",
     )
     .option("--interval <duration>", "with --watch: interval between reports (default: 1s)", parseDurationMs)
-    .addOption(
-      new Option("--count <n>", "with --watch: exit after this many reports").argParser(
-        integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
-      ),
+    .option(
+      "--count <n>",
+      "with --watch: exit after this many reports",
+      integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     )
     .addHelpText(
       "after",
@@ -134,8 +134,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       }),
     )
     .action(async (options: StatusOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "table", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       if (!options.watch) refuseWatchOptions(options);
       const waitEndMs = performance.now() + (options.wait ?? 0);
       // In `kv dev & kv status --wait 30s`, the file does not exist yet.

@@ -7,7 +7,7 @@ import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { LINE_BYTES_MAX, LineError } from "../input/jsonl.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
@@ -66,8 +66,7 @@ ${RECEIPT_NOTE}`,
       }),
     )
     .action(async (options: ReceiptOption & JointOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json", "table"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       if (io.stdin.isTTY) writeErr(io, "kv: reading the transaction from the terminal; end it with Ctrl-D\n");
       const input = await readAll(io.stdin, LINE_BYTES_MAX);
       if (!input) throw usageError(`the transaction is longer than ${LINE_BYTES_MAX} bytes; split it`);

@@ -5,7 +5,7 @@ import { rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { Command, Option } from "commander";
 import { followViews } from "../cluster/follow.ts";
-import { chooseCluster, chooseIdentity, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, chooseIdentity, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { newScratchFolder } from "../local/scratch-folder.ts";
 import { interruptible, whenAsked } from "../terminal/interrupt.ts";
@@ -39,8 +39,7 @@ export function uiCommand(io: Io): Command {
       }),
     )
     .action(async (options: UiOptions, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple"]);
+      const { globals } = globalsAndFormat(command, ["simple"]);
       await serveConsole(io, globals, options);
     });
 }

@@ -1,6 +1,6 @@
 /** `kv verify`: checks receipts and evidence from the cluster file alone (docs/reference/receipts.md). */
 import { Command, Option } from "commander";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, globalsAndFormat, helpTail } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 
 export function verifyCommand(io: Io): Command {
@@ -33,8 +33,7 @@ export function verifyCommand(io: Io): Command {
       }),
     )
     .action(async (paths: string[], options: { formerView?: true; evidence?: string }, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { verifyFiles } = await import("../receipt/verify-files.ts");
       await verifyFiles(io, { ...options, paths, format, cluster: chooseCluster(globals) });
     });

@@ -3,7 +3,7 @@
  * checks that every member supports that level, because a level cannot be lowered.
  */
 
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import type { Draft } from "../../admin/route/draft.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { helpTail } from "../input/globals.ts";
@@ -23,11 +23,7 @@ export function upgradeCommand(io: Io): Command {
     .description("raise the cluster level to enable the features of a new release")
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
-    .addOption(
-      new Option("--to <level>", `target level (default: ${LEVEL_NEWEST})`).argParser(
-        integerIn({ min: 1, max: LEVEL_NEWEST }),
-      ),
-    )
+    .option("--to <level>", `target level (default: ${LEVEL_NEWEST})`, integerIn({ min: 1, max: LEVEL_NEWEST }))
     .addOption(withoutOption())
     .addOption(forceOption())
     .option("--dry-run", "show what the change would do without applying it")

@@ -1,22 +1,22 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import type { KeyName } from "../../admin/review/standard-steps.ts";
 import type { MembershipChange } from "../../admin/route/steps.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { NEVER_SENT } from "../../client/session/newest-view.ts";
-import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { parseJoinFile, parseRotationFile } from "../../protocol/config/member-file.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { Address } from "../../protocol/membership/reconfiguration.ts";
-import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { administers, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { askerFor } from "../cluster/asker.ts";
 import { followOnlyMember } from "../cluster/follow.ts";
 import { networkOf, withKv } from "../cluster/session.ts";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readJson, signKeyIn } from "../input/public-keys.ts";
@@ -30,6 +30,7 @@ import { type Io, writeOut } from "../terminal/io.ts";
 import { counted } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
+import { ofAnotherCluster } from "../view/order-file.ts";
 import { setAddressesCommand } from "../view/set-addresses.ts";
 import { planOutcome, viewJson, viewText } from "../view/text.ts";
 import { upgradeCommand } from "./view-upgrade.ts";
@@ -62,11 +63,10 @@ export function viewCommand(io: Io): Command {
 function showCommand(io: Io): Command {
   return new Command("show")
     .description("show the current view: members, f and quorum")
-    .addOption(
-      new Option(
-        "--verifier-keys [view]",
-        "print only the members' keys, for other programs that verify receipts; works offline if you give a view number",
-      ).argParser(integerIn({ min: 0, max: 0xffff_ffff })),
+    .option(
+      "--verifier-keys [view]",
+      "print only the members' keys, for other programs that verify receipts; works offline if you give a view number",
+      integerIn({ min: 0, max: 0xffff_ffff }),
     )
     .addHelpText(
       "after",
@@ -81,8 +81,7 @@ function showCommand(io: Io): Command {
       }),
     )
     .action(async ({ verifierKeys }: { verifierKeys?: number | true }, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "table", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       const showKeys = async (view: View | number): Promise<void> => {
         const { verifierKeysText } = await import("../receipt/verifier-keys.ts");
         await writeOut(io, await verifierKeysText(chooseCluster(globals), view, format === "json"));
@@ -221,10 +220,10 @@ function setAddressCommand(io: Io): Command {
   const port = integerIn({ min: 1, max: 65_535 });
   return proposable("set-address", "change the address of a replica", ["kv view set-address 2 --host 10.0.0.9"])
     .argument("<id>", "id of the replica", replicaId)
-    .addOption(new Option("--host <host>", "host name or address").argParser(parseHost))
-    .addOption(new Option("--client-port <port>", "port for clients").argParser(port))
-    .addOption(new Option("--peer-port <port>", "port for peer connections").argParser(port))
-    .addOption(new Option("--admin-port <port>", "port for admin HTTP").argParser(port))
+    .option("--host <host>", "host name or address", parseHost)
+    .option("--client-port <port>", "port for clients", port)
+    .option("--peer-port <port>", "port for peer connections", port)
+    .option("--admin-port <port>", "port for admin HTTP", port)
     .action((id: ReplicaId, options: Partial<Address>, command: Command) =>
       submit(
         io,
@@ -266,15 +265,15 @@ function setAdministratorsCommand(io: Io): Command {
       "<key...>",
       "the keys of all administrators: files that kv admin-key wrote or printed (-o json), public key files (OpenSSH, PEM), or 64 hexadecimal digits",
     )
-    .addOption(
-      new Option("--threshold <n>", "how many administrators must sign a change (default: unchanged)").argParser(
-        integerIn({ min: 1, max: ADMINISTRATORS_MAX }),
-      ),
+    .option(
+      "--threshold <n>",
+      "how many administrators must sign a change (default: unchanged)",
+      integerIn({ min: 1, max: ADMINISTRATORS_MAX }),
     )
-    .addOption(
-      new Option("--name <name...>", "a name for each key, in the same order").argParser(
-        (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), parseName(name)],
-      ),
+    .option(
+      "--name <name...>",
+      "a name for each key, in the same order",
+      (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), parseName(name)],
     )
     .action((words: readonly string[], { name, threshold, force }: AdministratorsOptions, command: Command) => {
       const keys = words.map((word) => signKeyIn(word));
@@ -284,8 +283,9 @@ function setAdministratorsCommand(io: Io): Command {
       const names = namesOf(keys, name);
       return submit(io, command, (view) => {
         // Any 64 digits pass as a key, also a client's id or a key with a typo.
-        const isKnown = (key: Uint8Array): boolean => view.administrators.some((each) => sameBytes(each, key));
-        const sure = keys.filter((key, at) => isKnown(key) || !/^\s*[0-9a-f]{64}\s*$/i.test(words[at] ?? "")).length;
+        const sure = keys.filter(
+          (key, at) => administers(view, key) || !/^\s*[0-9a-f]{64}\s*$/i.test(words[at] ?? ""),
+        ).length;
         const needed = threshold ?? view.administratorThreshold;
         if (!force && sure < needed && needed <= keys.length) throw usageError(LOCKOUT);
         return { type: "administrators", keys, threshold, names };
@@ -305,11 +305,5 @@ function readMemberFile<T extends { readonly cluster: Digest }>(
   const { id } = clusterOf(nodeCrypto, chooseCluster(globalsOf(command)).file);
   const file = parse(readJson(path), path);
   if (file.cluster === id) return file;
-  throw new QuorateError(
-    "CLUSTER_MISMATCH",
-    `${path} belongs to another cluster; specify a file that was created for this one`,
-    {
-      path,
-    },
-  );
+  throw ofAnotherCluster(path);
 }

@@ -53,11 +53,10 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
     .addArgument(bytesArgument("[key]", "watch only this key (default: all keys)"))
     .argument("[command...]", "after --: the command to run for each change")
     .addOption(bytesOption("--prefix <prefix>", "watch all keys with this prefix"))
-    .addOption(
-      new Option(
-        "--from-revision <revision>",
-        "start with the changes at this revision (default: only new changes)",
-      ).argParser(parseRevision),
+    .option(
+      "--from-revision <revision>",
+      "start with the changes at this revision (default: only new changes)",
+      parseRevision,
     )
     .addOption(new Option("--initial", "begin with a put for each existing key").conflicts("fromRevision"))
     .option(

@@ -151,6 +151,15 @@ export function requireFormat<F extends Format>(globals: Globals, formats: reado
   return format;
 }
 
+/** @throws CommandExit (usage) if the command does not support the chosen output format */
+export function globalsAndFormat<F extends Format>(
+  command: Command,
+  formats: readonly F[],
+): { globals: Globals; format: F } {
+  const globals = globalsOf(command);
+  return { globals, format: requireFormat(globals, formats) };
+}
+
 /**
  * The cluster that the user specified, or null. The default file is not used, since it may belong to another cluster.
  */

@@ -1,11 +1,7 @@
 /** Finds out which ports of a cluster are taken on this machine, before any replica is started. */
 import { createServer } from "node:net";
 import type { Member } from "../../protocol/ordering/view.ts";
-
-export interface Address {
-  readonly host: string;
-  readonly port: number;
-}
+import type { Address } from "../input/hosts.ts";
 
 export function addressesOf({
   members,

@@ -5,7 +5,6 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { chmod, constants, copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { stringify as yamlText } from "yaml";
 import { syncPath } from "../../platform/sync.ts";
 import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -15,10 +14,11 @@ import { clientIdOf, type Identity, keyFileText, newIdentity, type Role } from "
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, type ClusterOrigin, clusterFileText, clusterOf } from "../../protocol/membership/cluster.ts";
 import { type FaultModel, faultsTolerated, type Mode, ROTATION_DEFAULT } from "../../protocol/ordering/view.ts";
-import { type NodeFile, prepareDataDirectory } from "../../server/config.ts";
+import { prepareDataDirectory } from "../../server/config.ts";
 import { foundingUpgradesText, UPGRADES_FILE } from "../../server/process/founding-upgrades.ts";
 import { SNAPSHOT_FILE } from "../../server/snapshot/file.ts";
 import { writeDirectory } from "./new-directory.ts";
+import { nodeFileText } from "./node-file.ts";
 
 const PORT_MAX = 65_535;
 const PORTS_PER_REPLICA = 10;
@@ -112,7 +112,9 @@ async function writeFiles(directory: string, options: NewCluster): Promise<Clust
   for (const [replica, identity] of replicas.entries()) {
     const home = join(directory, `replica-${replica}`);
     mkdirSync(home, { mode: 0o700 });
-    writeFileSync(join(home, "node.yaml"), nodeFileText(replica, options.mirrored), { mode: 0o600 });
+    const place = { replica, cluster: "../cluster.json" };
+    const text = nodeFileText("One replica of a Quorate cluster", place, options.mirrored);
+    writeFileSync(join(home, "node.yaml"), text, { mode: 0o600 });
     writeKey(join(home, "replica.key"), "replica", identity);
     const data = join(home, "data");
     await prepareDataDirectory({ directory: data, clusterId: file.clusterId });
@@ -163,19 +165,4 @@ function clusterFileOf(
     maxClients: options.maxClients ?? CLIENTS_DEFAULT,
     ...(options.origin ? { origin: options.origin.origin } : {}),
   };
-}
-
-function nodeFileText(replica: number, mirrored: NewCluster["mirrored"]): string {
-  const file: NodeFile = {
-    format: 1,
-    replica,
-    cluster: "../cluster.json",
-    keyFile: "replica.key",
-    dataDir: "data",
-    admin: { access: "local" },
-    logLevel: "info",
-    requestTimeoutMs: 1_000,
-    ...(mirrored ? { mirrored: [...mirrored] } : {}),
-  };
-  return `# One replica of a Quorate cluster; paths are relative to this file.\n${yamlText(file)}`;
 }

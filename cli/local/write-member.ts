@@ -6,7 +6,6 @@
 
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { stringify as yamlText } from "yaml";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { joinFileText, rotationFileText } from "../../protocol/config/member-file.ts";
@@ -19,6 +18,7 @@ import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
 import { type NodeFile, prepareDataDirectory, readClusterFile, readSettings } from "../../server/config.ts";
 import { NEXT_KEY_SUFFIX } from "../../server/process/replica-keys.ts";
 import { writeDirectory } from "./new-directory.ts";
+import { nodeFileText } from "./node-file.ts";
 import { giveToOwnerOf } from "./owner.ts";
 
 /** The public file of a replica that will join. */
@@ -59,25 +59,10 @@ export async function writeJoiningFiles(directory: string, files: JoiningFiles):
   const { id: cluster } = clusterOf(nodeCrypto, clusterFile);
   writeFileSync(join(directory, "cluster.json"), clusterFileText(clusterFile), { mode: 0o644 });
   writeFileSync(join(directory, JOIN_FILE), joinFileText({ cluster, member }), { mode: 0o644 });
-  writeFileSync(join(directory, "node.yaml"), nodeFileText(files), { mode: 0o600 });
+  const place = { replica: files.member.id, cluster: "cluster.json", join: JOIN_FILE, listen: files.listen };
+  const text = nodeFileText("A replica that joins a Quorate cluster", place, files.mirrored);
+  writeFileSync(join(directory, "node.yaml"), text, { mode: 0o600 });
   await prepareDataDirectory({ directory: join(directory, "data"), clusterId: clusterFile.clusterId });
-}
-
-function nodeFileText({ member, listen, mirrored }: JoiningFiles): string {
-  const file: NodeFile = {
-    format: 1,
-    replica: member.id,
-    cluster: "cluster.json",
-    join: JOIN_FILE,
-    keyFile: "replica.key",
-    dataDir: "data",
-    ...(listen ? { listen } : {}),
-    admin: { access: "local" },
-    logLevel: "info",
-    requestTimeoutMs: 1_000,
-    ...(mirrored ? { mirrored: [...mirrored] } : {}),
-  };
-  return `# A replica that joins a Quorate cluster; paths are relative to this file.\n${yamlText(file)}`;
 }
 
 export interface NextKeys {

@@ -9,7 +9,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { parseDocument, stringify as yamlText } from "yaml";
+import { parseDocument } from "yaml";
 import { syncPath } from "../../platform/sync.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
@@ -25,8 +25,9 @@ import { ADDRESSES_SUFFIX } from "../../protocol/membership/address-list.ts";
 import { clusterFileText } from "../../protocol/membership/cluster.ts";
 import { VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import { FOUNDING_MARKER, type NodeFile, parseNodeFile, prepareDataDirectory } from "../../server/config.ts";
+import { FOUNDING_MARKER, parseNodeFile, prepareDataDirectory } from "../../server/config.ts";
 import { SNAPSHOT_FILE } from "../../server/snapshot/file.ts";
+import { nodeFileText } from "../local/node-file.ts";
 import { giveToOwnerOf } from "../local/owner.ts";
 import { inScratchFolder, isScratchName } from "../local/scratch-folder.ts";
 import { placeSnapshot } from "../local/write-cluster.ts";
@@ -56,7 +57,7 @@ export async function writeFounding({ directory, charter, replica, snapshot, mir
   const file = charteredClusterFile(nodeCrypto, charter);
   const { clusterId } = file;
   const texts = {
-    [NODE_FILE]: nodeFileText(at(NODE_FILE), replica, mirrored),
+    [NODE_FILE]: ownNodeFileText(at(NODE_FILE), replica, mirrored),
     [CHARTER_FILE]: charterText(charter),
     [CLUSTER_FILE]: clusterFileText(file),
   };
@@ -129,7 +130,7 @@ function writtenOver(
 }
 
 /** An existing file keeps its other settings. @throws QuorateError CONFIG_INVALID */
-function nodeFileText(path: string, replica: ReplicaId, mirrored: Founding["mirrored"]): string {
+function ownNodeFileText(path: string, replica: ReplicaId, mirrored: Founding["mirrored"]): string {
   const existing = textIn(path);
   if (existing !== null) {
     if (parseNodeFile(existing, path).replica === replica && !mirrored) return existing;
@@ -138,19 +139,8 @@ function nodeFileText(path: string, replica: ReplicaId, mirrored: Founding["mirr
     if (mirrored) document.set("mirrored", mirrored);
     return String(document);
   }
-  const file: NodeFile = {
-    format: 1,
-    replica,
-    cluster: CLUSTER_FILE,
-    keyFile: "replica.key",
-    dataDir: "data",
-    listen: PARTY_LISTEN,
-    admin: { access: "local" },
-    logLevel: "info",
-    requestTimeoutMs: 1_000,
-    ...(mirrored ? { mirrored: [...mirrored] } : {}),
-  };
-  return `# The replica of one party of a Quorate cluster; paths are relative to this file.\n${yamlText(file)}`;
+  const place = { replica, cluster: CLUSTER_FILE, listen: PARTY_LISTEN };
+  return nodeFileText("The replica of one party of a Quorate cluster", place, mirrored);
 }
 
 function textIn(path: string): string | null {

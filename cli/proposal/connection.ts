@@ -13,7 +13,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { networkOf } from "../cluster/session.ts";
-import { chooseCluster, DEFAULT_TIMEOUT_MS, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
+import { chooseCluster, DEFAULT_TIMEOUT_MS, type Globals, globalsAndFormat } from "../input/globals.ts";
 import { type Caller, withConnection } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 import type { Format, Io } from "../terminal/io.ts";
@@ -38,8 +38,7 @@ export const READER_KEY_OPTION = [
 ] as const;
 
 export function invocationOf(io: Io, command: Parsed, formats: readonly Format[] = ["simple", "json"]): Invocation {
-  const globals = globalsOf(command);
-  const format = requireFormat(globals, formats);
+  const { globals, format } = globalsAndFormat(command, formats);
   return { io, globals, format, cluster: chooseCluster(globals) };
 }
 

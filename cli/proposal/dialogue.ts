@@ -9,7 +9,7 @@ import { ask } from "../terminal/ask.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { type Command, previewing } from "./connection.ts";
-import { warningsText } from "./text.ts";
+import { linesText, type Outcome, warningsText } from "./text.ts";
 
 export interface Words {
   /** What the user sees before the prompt. */
@@ -23,9 +23,7 @@ export interface Words {
 
 /** A refusal names its own reasons. */
 export function findingsText({ options }: Command, { review }: Draft): string {
-  return findingLines({ ...review, risks: options.force ? review.risks : [], refusals: [] })
-    .map((line) => `${line}\n`)
-    .join("");
+  return linesText(findingLines({ ...review, risks: options.force ? review.risks : [], refusals: [] }));
 }
 
 export async function withDialogue<T>(
@@ -68,10 +66,7 @@ export function previewDraft(command: Command, change: ChangeSource): Promise<Dr
   });
 }
 
-export async function printDryRun(
-  { io, format }: Command,
-  { text, json }: { text: string; json: object },
-): Promise<void> {
+export async function printDryRun({ io, format }: Command, { text, json }: Outcome): Promise<void> {
   if (format === "json") await writeOut(io, `${JSON.stringify(json)}\n`);
   else writeReport(io, "stdout", text);
 }

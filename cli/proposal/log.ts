@@ -9,15 +9,11 @@ import type { Format } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";
 import { linesText } from "./text.ts";
 
-interface Entry extends Pick<Description, "type" | "title" | "fields"> {
-  readonly instance: number;
+interface Entry
+  extends Pick<Description, "type" | "title" | "fields">,
+    Omit<LoggedChange, "timestampMs" | "description"> {
   readonly time: string;
   readonly executed: boolean;
-  /** Why the cluster refused the change, or null. */
-  readonly refusal: string | null;
-  readonly signers: readonly { readonly key: string; readonly name: string | null }[];
-  readonly number: number;
-  readonly notAfterMs: number;
 }
 
 const MISSING = {

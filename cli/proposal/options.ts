@@ -10,7 +10,6 @@ import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 
 export interface ProposeOptions {
   readonly adminKey?: readonly string[];
-  readonly name?: string | readonly string[];
   readonly propose?: true;
   readonly note?: string;
   readonly validFor?: number;

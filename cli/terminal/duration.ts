@@ -5,12 +5,16 @@ import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
+/** `pattern` captures the amount and the unit; without a unit, the amount is in seconds. Null if it does not match. */
+function millisecondsIn(text: string, pattern: RegExp): number | null {
+  const [, amount, unit = "s"] = pattern.exec(text) ?? [];
+  return amount === undefined ? null : Math.round(Number(amount) * UNIT_MS[unit as keyof typeof UNIT_MS]);
+}
+
 /** @throws InvalidArgumentError unless it is from 1 ms to one day */
 export function parseDurationMs(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text);
-  if (!match) throw new InvalidArgumentError("Expected a number and a unit: 500ms, 3s, 1m.");
-  const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS];
-  const durationMs = Math.round(Number(amount) * UNIT_MS[unit]);
+  const durationMs = millisecondsIn(text, /^(\d+(?:\.\d+)?)(ms|s|m|h)$/);
+  if (durationMs === null) throw new InvalidArgumentError("Expected a number and a unit: 500ms, 3s, 1m.");
   if (durationMs < 1 || durationMs > UNIT_MS.d) throw new InvalidArgumentError("It must be from 1ms to 24h.");
   return durationMs;
 }
@@ -19,21 +23,29 @@ const VALID_DAYS_MAX = 30;
 
 /** How long others can sign. @throws InvalidArgumentError unless it is from 1 ms to 30 days */
 export function parseValidityMs(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text);
-  if (!match) throw new InvalidArgumentError("Expected a number and a unit: 10m, 12h, 7d.");
-  const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS];
-  const durationMs = Math.round(Number(amount) * UNIT_MS[unit]);
+  const durationMs = millisecondsIn(text, /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/);
+  if (durationMs === null) throw new InvalidArgumentError("Expected a number and a unit: 10m, 12h, 7d.");
   if (durationMs < 1 || durationMs > VALID_DAYS_MAX * UNIT_MS.d)
     throw new InvalidArgumentError("It must be from 1ms to 30d.");
   return durationMs;
 }
 
+/** How long rights last. @throws InvalidArgumentError */
+export function parseExpiry(text: string): number {
+  const durationMs = millisecondsIn(text, /^(\d{1,7})(m|h|d)$/);
+  if (durationMs === null)
+    throw new InvalidArgumentError("Expected a number of minutes, hours or days: 90m, 12h, 30d.");
+  if (durationMs < UNIT_MS.m || durationMs > 3_650 * UNIT_MS.d)
+    throw new InvalidArgumentError("It must be from 1m to 3650d.");
+  return durationMs;
+}
+
 /** Returns seconds. @throws InvalidArgumentError unless a lease can have this TTL */
 export function parseTtl(text: string): number {
-  const match = /^(\d+)(s|m|h|d)?$/.exec(text.trim());
-  if (!match) throw new InvalidArgumentError("Expected whole seconds, or a whole number and a unit: 90, 10m, 12h, 7d.");
-  const [, amount, unit = "s"] = match as unknown as [string, string, keyof typeof UNIT_MS | undefined];
-  const seconds = (Number(amount) * UNIT_MS[unit]) / 1_000;
+  const durationMs = millisecondsIn(text.trim(), /^(\d+)(s|m|h|d)?$/);
+  if (durationMs === null)
+    throw new InvalidArgumentError("Expected whole seconds, or a whole number and a unit: 90, 10m, 12h, 7d.");
+  const seconds = durationMs / 1_000;
   if (seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
   throw new InvalidArgumentError(`It must be from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX} seconds.`);
 }

@@ -1,8 +1,8 @@
 /** The levels that members report. They suggest, but do not prove, that an upgrade can succeed. */
 
-import { askingOver, askMember } from "../../admin/members/member-ports.ts";
+import { askingOver } from "../../admin/members/member-ports.ts";
 import type { Network } from "../../admin/members/network.ts";
-import { levelInForce } from "../../admin/members/replica-status.ts";
+import { levelInForce, memberText } from "../../admin/members/replica-status.ts";
 import type { FinishParts } from "../../admin/route/finish.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -10,7 +10,6 @@ import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
 import { recoveryText } from "../cluster/status-text.ts";
 
 const REQUEST_MS_MAX = 2_000;
-const STATUS_BYTES_MAX = 1024 * 1024;
 
 export interface Levels {
   /** The current level; null if too few members respond. */
@@ -39,8 +38,8 @@ export async function askStatus(
   member: Member,
   timeoutMs = REQUEST_MS_MAX,
 ): Promise<ReportedStatus | null> {
-  const answer = await askMember(member, "/status", { asker: null, ...network, timeoutMs, bytesMax: STATUS_BYTES_MAX });
-  const status = answer.problem === null ? parseStatus(Buffer.from(answer.bytes).toString("utf8")) : null;
+  const answer = await memberText(member, "/status", { asker: null, ...network, timeoutMs });
+  const status = answer.problem === null ? parseStatus(answer.text) : null;
   return status?.replica === member.id ? status : null;
 }
 

@@ -62,6 +62,11 @@ export function outdated(path: string): QuorateError {
   return new QuorateError("REFUSED", message, { reason: "OTHER_VIEW" });
 }
 
+export function ofAnotherCluster(path: string): QuorateError {
+  const message = `${path} belongs to another cluster; specify a file that was created for this one`;
+  return new QuorateError("CLUSTER_MISMATCH", message, { path });
+}
+
 /** Signatures are not verified. @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH */
 export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order {
   const refused = (why: string): QuorateError =>
@@ -71,15 +76,7 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
   const invalid = refused("is not a change to sign, or is damaged");
   const file = schema.safeParse(JSON.parse(jsonFileText(bytes, refused, { bytesMax: FILE_BYTES_MAX }))).data;
   if (!file) throw invalid;
-  if (latin1(fromHex(file.clusterId)) !== cluster) {
-    throw new QuorateError(
-      "CLUSTER_MISMATCH",
-      `${path} belongs to another cluster; specify a file that was created for this one`,
-      {
-        path,
-      },
-    );
-  }
+  if (latin1(fromHex(file.clusterId)) !== cluster) throw ofAnotherCluster(path);
   const signed = fromHex(file.signed);
   const order = decoded((): Order => {
     if (file.type === "statement")

@@ -27,7 +27,7 @@ import { type Address, isAddress, sameAddress } from "../../protocol/membership/
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
-import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { plainHost } from "../input/hosts.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -74,8 +74,7 @@ export function setAddressesCommand(io: Io): Command {
     )
     .action(async (places: readonly string[], options: Options, command: Command) => {
       if (options.propose) throw usageError(NO_PROPOSAL);
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const cluster = chooseCluster(globals);
       await followViews(globals, io, cluster);
       const known = await knownAddresses(cluster);
@@ -87,7 +86,8 @@ export function setAddressesCommand(io: Io): Command {
         signAddressList(known.chain.genesis.cluster, unsigned, by),
       );
       const file = dryRun ? null : (signOnly ?? addressesBeside(cluster.path));
-      if (file !== null) await write(io, file, { known, list, cluster, partial });
+      if (file !== null && partial) writeOrderFile(io, file, known.chain.genesis.cluster, { type: "addresses", list });
+      else if (file !== null) await putInForce(cluster, known.chain, list);
       const { view, number, addresses } = list;
       if (format === "json") return await writeOut(io, `${JSON.stringify({ file, view, number, addresses })}\n`);
       await writeOut(io, listText({ chain: known.chain, list }));
@@ -99,18 +99,6 @@ export function setAddressesCommand(io: Io): Command {
           : stepsText(file, { chain: known.chain, list }, { io, globals }),
       );
     });
-}
-
-/** Writes a `partial` list for further signatures, or installs a complete one. */
-async function write(
-  io: Io,
-  file: string,
-  of: { known: KnownAddresses; list: SignedAddressList; cluster: ClusterChoice; partial: boolean },
-): Promise<void> {
-  const { known, list, cluster, partial } = of;
-  const { chain } = known;
-  if (partial) writeOrderFile(io, file, chain.genesis.cluster, { type: "addresses", list });
-  else await putInForce(cluster, chain, list);
 }
 
 /** Writes a fully signed list next to the cluster file. @throws CommandExit (usage) */

@@ -96,3 +96,8 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined)
     });
   });
 }
+
+export interface WaitOptions {
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}

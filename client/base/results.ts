@@ -13,6 +13,7 @@ import {
   NO_OPERATION,
   type StoreCommand,
   type StoreResult,
+  type StoreResultOf,
 } from "../../protocol/store/store-commands.ts";
 import { ConflictError } from "./errors.ts";
 import type { Deleted, Swap, Written } from "./kv-types.ts";
@@ -42,6 +43,12 @@ export function readResult(bytes: Uint8Array): StoreResult {
   const result = decoded(() => decodeStoreResult(bytes));
   if (isRejection(result)) throw unexpected(`an unreadable result (${result.code})`, NOT_THE_STORE);
   return result;
+}
+
+/** @throws QuorateError the code of the refusal, if the result has another type */
+export function requireResult<T extends StoreResult["type"]>(type: T, result: StoreResult): StoreResultOf<T> {
+  if (result.type !== type) throw refusal(result);
+  return result as StoreResultOf<T>;
 }
 
 const NOT_THE_STORE = ", or does this cluster run a service other than the key-value store";
@@ -86,13 +93,8 @@ export function refusal(result: StoreResult): QuorateError {
 }
 
 /** Returns a function that accepts only results of this type. */
-export function expected<K extends StoreResult["type"]>(
-  type: K,
-): (result: StoreResult) => Extract<StoreResult, { type: K }> {
-  return (result) => {
-    if (result.type !== type) throw refusal(result);
-    return result as Extract<StoreResult, { type: K }>;
-  };
+export function expected<T extends StoreResult["type"]>(type: T): (result: StoreResult) => StoreResultOf<T> {
+  return (result) => requireResult(type, result);
 }
 
 export function writtenOf(result: StoreResult): Written {

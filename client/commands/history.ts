@@ -6,7 +6,7 @@ import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
 import type { Entry, GetOptions, HistoryOptions, HistoryState, Key, ReadOptions } from "../base/kv-types.ts";
-import { expected, refusal, unexpected } from "../base/results.ts";
+import { expected, requireResult, unexpected } from "../base/results.ts";
 import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
@@ -122,10 +122,7 @@ export async function levelOf(commands: Commands, options: ReadOptions): Promise
     return await commands.read(
       options,
       () => ({ type: "level" }) as const,
-      (result) => {
-        if (result.type !== "level") throw refusal(result);
-        return result.level;
-      },
+      (result) => requireResult("level", result).level,
     );
   } catch (error) {
     if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return 0;
@@ -134,12 +131,10 @@ export async function levelOf(commands: Commands, options: ReadOptions): Promise
 }
 
 export function oldestOf(result: StoreResult): bigint {
-  if (result.type !== "compacted") throw refusal(result);
-  return BigInt(result.oldest);
+  return BigInt(requireResult("compacted", result).oldest);
 }
 
 export function historyStateOf(result: StoreResult): HistoryState {
-  if (result.type !== "history") throw refusal(result);
-  const { revision, oldest, seconds, changes, bytes } = result;
+  const { revision, oldest, seconds, changes, bytes } = requireResult("history", result);
   return withOptionalJson({ revision: BigInt(revision), oldest: BigInt(oldest), seconds, changes, bytes });
 }

@@ -6,7 +6,7 @@
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResultOf, WireChange } from "../../protocol/store/store-commands.ts";
-import { refusal } from "../base/results.ts";
+import { requireResult } from "../base/results.ts";
 import { type Commands, IMMUTABLE, type PagedReadOptions } from "./commands.ts";
 import type { WireRange } from "./scope.ts";
 import { readStamped } from "./stamps.ts";
@@ -43,8 +43,7 @@ export async function* readExisting(
       () => command,
       (result) => {
         if (result.type === "compacted") throw compactedMeanwhile(result.oldest);
-        if (result.type !== "pageAt") throw refusal(result);
-        return result;
+        return requireResult("pageAt", result);
       },
     );
   };

@@ -8,7 +8,7 @@ import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { conditionOf } from "../base/arguments.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { guarded } from "../base/quorum-news.ts";
-import { refusal, unexpected } from "../base/results.ts";
+import { requireResult, unexpected } from "../base/results.ts";
 import { compacted, isCompacted } from "../watch/ending.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
@@ -187,10 +187,7 @@ function newest(
   return commands.read(
     { ...LINEARIZABLE, signal },
     () => ({ type: "range", ...range, limit: 1, reverse: false, keysOnly: true }) as const,
-    (result) => {
-      if (result.type !== "page") throw refusal(result);
-      return result.revision;
-    },
+    (result) => requireResult("page", result).revision,
   );
 }
 
@@ -198,10 +195,7 @@ function oldest(commands: Commands, signal: AbortSignal | undefined): Promise<nu
   return commands.read(
     { ...LINEARIZABLE, signal },
     () => ({ type: "history" }) as const,
-    (result) => {
-      if (result.type !== "history") throw refusal(result);
-      return result.oldest;
-    },
+    (result) => requireResult("history", result).oldest,
   );
 }
 
@@ -249,8 +243,7 @@ async function entryBefore(
     () => ({ type: "getAt", key, revision: revision - 1 }) as const,
     (result) => {
       if (result.type === "compacted") throw compacted(result.oldest);
-      if (result.type !== "entryAt") throw refusal(result);
-      return result.entry;
+      return requireResult("entryAt", result).entry;
     },
   );
   if (entry === null && version > 0) throw unexpected("a change without its previous entry");

@@ -1,17 +1,18 @@
 /** The methods of `Kv` that concern parties (docs/internals/rules.md). */
 
-import { bytesOf, concat, fromHex, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { bytesOf, concat, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { ADDED_GRANT_BYTES_MAX, KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { consentBytes } from "../../protocol/governance/added-clients.ts";
 import { isName, isPartyName, NAME_RULE } from "../../protocol/governance/names.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
+import { administers } from "../../protocol/ordering/view.ts";
 import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { clientIdIn } from "../base/client-rights.ts";
 import { grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, Deleted, Key, ReadOptions, WriteOptions, Written } from "../base/kv-types.ts";
-import { deletedOf, refusal, writtenOf } from "../base/results.ts";
+import { deletedOf, refusal, requireResult, writtenOf } from "../base/results.ts";
 import { refuseStars } from "../base/stars.ts";
 import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
@@ -120,7 +121,7 @@ export abstract class PartyCalls {
     if (!isName(name)) throw invalidArgument(NAME_RULE);
     refuseStars([options.read, options.write]);
     const identity = await this.#identityOf(options.identity);
-    if (view.administrators.some((key) => sameBytes(key, identity.signKey)))
+    if (administers(view, identity.signKey))
       throw invalidArgument(
         "this is an administrator's key, which an application must not get; specify a new key file",
       );
@@ -190,8 +191,7 @@ function usageOf(usage: WireRules["usage"][number]): PartyUsage {
 type Heirs = StoreResultOf<"inheritance">["heirs"];
 
 function heirsOf(result: StoreResult): Heirs {
-  if (result.type !== "inheritance") throw refusal(result);
-  return result.heirs;
+  return requireResult("inheritance", result).heirs;
 }
 
 function withInherited(usage: PartyUsage, heirs: Heirs): PartyUsage {

@@ -11,7 +11,7 @@ import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { blockedText, graceMs } from "../base/clock.ts";
 import type { KeptLease, LeaseId } from "../base/lease.ts";
 import type { Scheduled } from "../base/ports.ts";
-import { refusal } from "../base/results.ts";
+import { requireResult } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 
 /** The maximum group size. Four replicas on two cores need about 0.2 s to expire this many leases. */
@@ -167,6 +167,5 @@ function shortestPeriodMs(leases: readonly KeptLease[]): number {
 
 /** The TTL of each lease in seconds; 0 if it has ended. */
 export function keptOf(result: StoreResult): number[] {
-  if (result.type !== "leasesKept") throw refusal(result);
-  return result.seconds;
+  return requireResult("leasesKept", result).seconds;
 }

@@ -15,20 +15,15 @@ import { evictOldest } from "../../protocol/base/eviction.ts";
 import type { ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Resolution } from "../../protocol/store/commands.ts";
 import { inBackground } from "../base/background.ts";
-import { aborted, onAbort } from "../base/cancelling.ts";
+import { aborted, onAbort, type WaitOptions } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import { isDrawnSequence, openerOf } from "../requests/session-opening.ts";
 
 const PREPARED_MAX = 1_024;
-const UNLIMITED: Limits = { timeoutMs: Number.POSITIVE_INFINITY };
-
-interface Limits {
-  readonly timeoutMs: number;
-  readonly signal?: AbortSignal | undefined;
-}
+const UNLIMITED: WaitOptions = { timeoutMs: Number.POSITIVE_INFINITY };
 
 interface Visitor {
-  ask(target: ResolveTarget, limits: Limits): Promise<Resolution>;
+  ask(target: ResolveTarget, limits: WaitOptions): Promise<Resolution>;
   close(): Promise<unknown>;
 }
 
@@ -48,12 +43,12 @@ export class OtherSessions {
     this.#parts = parts;
   }
 
-  async resolve(target: ResolveTarget, limits: Limits): Promise<Resolution> {
+  async resolve(target: ResolveTarget, limits: WaitOptions): Promise<Resolution> {
     const { clock, ask, isOwn } = this.#parts;
     if (!isDrawnSequence(target.sequence) || isOwn(target.session) || limits.signal?.aborted)
       return ask(target, limits);
     const endsAt = clock.monotonicMs() + limits.timeoutMs;
-    const left = (): Limits => ({ timeoutMs: Math.max(0, endsAt - clock.monotonicMs()), signal: limits.signal });
+    const left = (): WaitOptions => ({ timeoutMs: Math.max(0, endsAt - clock.monotonicMs()), signal: limits.signal });
     const preparation = this.#preparations.get(target.session) ?? this.#begin(target);
     const resolution = await ask(target, limits);
     if (resolution.type !== "unknown" || preparation === "done") return resolution;
@@ -85,7 +80,7 @@ export class OtherSessions {
     }
   }
 
-  #wait(preparation: Promise<void>, { timeoutMs, signal }: Limits): Promise<void> {
+  #wait(preparation: Promise<void>, { timeoutMs, signal }: WaitOptions): Promise<void> {
     const cleanUp: (() => void)[] = [];
     return new Promise<void>((resolve, reject) => {
       preparation.then(resolve, reject);

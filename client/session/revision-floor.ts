@@ -9,6 +9,7 @@
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreResult, type StoreResultOf } from "../../protocol/store/store-commands.ts";
+import type { WaitOptions } from "../base/cancelling.ts";
 import { readResult } from "../base/results.ts";
 
 /** An upper bound on the store's revision before the write. Null if the result is not checked. */
@@ -54,14 +55,9 @@ const REVISION_BEFORE: { readonly [T in StoreResult["type"]]: RevisionBefore<Sto
   timeLeft: null,
 };
 
-interface CallOptions {
-  readonly timeoutMs: number;
-  readonly signal?: AbortSignal | undefined;
-}
-
 export interface RevisionFloorOptions {
   /** Performs a linearizable read. */
-  read(command: Uint8Array, options: CallOptions): Promise<Uint8Array>;
+  read(command: Uint8Array, options: WaitOptions): Promise<Uint8Array>;
   onBroken(error: QuorateError): void;
 }
 
@@ -116,7 +112,7 @@ export class RevisionFloor {
   }
 
   /** Reads the store's revision, and sets `error` if it is too low. @throws the errors of a read */
-  async check(options: CallOptions): Promise<void> {
+  async check(options: WaitOptions): Promise<void> {
     const [floor, doubts] = [this.#revision, this.#doubts];
     const result = readResult(await this.#options.read(encodeStoreCommand({ type: "history" }), options));
     if (result.type === "history") this.#require(result.revision, floor);

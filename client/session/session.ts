@@ -15,6 +15,7 @@ import { encodeResolve, type ResolveTarget } from "../../protocol/ordering/reque
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { decodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import { inBackground } from "../base/background.ts";
+import type { WaitOptions } from "../base/cancelling.ts";
 import type { Clock, Transport } from "../base/ports.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
 import { Credentials } from "../connections/credentials.ts";
@@ -55,11 +56,6 @@ export interface SessionOptions extends WrongAnswerOptions {
   readonly administers?: boolean;
   /** Makes this a visitor in the session of that request (other-sessions.ts). */
   readonly visits?: ResolveTarget;
-}
-
-export interface WaitOptions {
-  readonly timeoutMs: number;
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface SubmitOptions extends CallOptions {

@@ -1,7 +1,7 @@
 /**
  * A *view* is the membership of the cluster: its members, how many votes decide, and who leads (protocol section 1).
  */
-import { bytesOf, copyOf, type Digest, latin1 } from "../base/bytes.ts";
+import { bytesOf, copyOf, type Digest, latin1, sameBytes } from "../base/bytes.ts";
 import { Malformed, QuorateError } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { HOST_BYTES_MAX, REPLICAS_MAX } from "../base/limits.ts";
@@ -290,4 +290,8 @@ export class TaggedWriter {
     this.#startBytes = writeTag(this.#writer.reset(), this.#tag, cluster).rawLatin1(client).length;
     return this.#writer;
   }
+}
+
+export function administers({ administrators }: View, key: Uint8Array): boolean {
+  return administrators.some((each) => sameBytes(each, key));
 }

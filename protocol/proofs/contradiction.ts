@@ -11,7 +11,7 @@
 import type { Crypto } from "../crypto/contract.ts";
 import type { Member } from "../ordering/view.ts";
 import { byRevisionAndKey, inRanges, type Note, type NoteEntry, quotedKey } from "./note.ts";
-import { type CheckedNote, checkNote, isAmong, type LinkedNote, quorumFault, type Trust } from "./verify.ts";
+import { type CheckedNote, isAmong, quorumFault } from "./verify.ts";
 
 export interface Contradiction {
   /** A human-readable reason, in printable ASCII. */
@@ -66,11 +66,6 @@ function isSame(a: NoteEntry, b: NoteEntry | undefined): boolean {
     return false;
   if (a.type === "delete" || b.type === "delete") return a.type === b.type;
   return a.createRevision === b.createRevision && a.version === b.version && a.valueHash === b.valueHash;
-}
-
-/** Null if the notes do not contradict each other. @throws QuorateError RECEIPT_INVALID if one does not verify */
-export function culprits(trust: Trust, a: LinkedNote, b: LinkedNote): Contradiction | null {
-  return blamed(trust.crypto, checkNote(trust, a), checkNote(trust, b));
 }
 
 function blamed(crypto: Crypto, a: CheckedNote, b: CheckedNote): Contradiction | null {

@@ -87,9 +87,6 @@ export type ResultOf<T extends Result["type"]> = Extract<Result, { type: T }>;
 
 export const encodeCommand = (command: Command): Uint8Array => encode(commandSchema, command);
 export const encodeResult = (result: Result): Uint8Array => encode(resultSchema, result);
-/** Decodes results of levels 0 and 1. @throws Malformed */
-export const decodeResult = (input: Uint8Array): Result => decode(resultSchema, input);
-
 /** The results of one request, in the order of its commands: a u32 count, then each with a u32 length. */
 export function encodeResults(results: readonly Uint8Array[]): Uint8Array {
   let bytes = 4;

@@ -29,6 +29,7 @@ import {
   withInstance,
 } from "../../protocol/governance/reads.ts";
 import { USAGE_READ } from "../../protocol/governance/usage-read.ts";
+import { administers } from "../../protocol/ordering/view.ts";
 import type { Executor } from "../service/executor.ts";
 import { presentPage } from "./present.ts";
 import { usagePage } from "./usage.ts";
@@ -78,7 +79,7 @@ function managingIn({ governed: { parties } }: Executor): string[] {
 
 export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readonly [string, Handler])[] {
   const overseer = (executor: Executor, keys: PublicKeys): boolean =>
-    executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||
+    administers(executor.view, keys.signKey) ||
     executor.view.members.some(({ signKey }) => sameBytes(signKey, keys.signKey)) ||
     executor.screening.permitsAll(clientIdOf(crypto, keys), nowMs());
   const anybody = (): boolean => true;

@@ -22,7 +22,7 @@ import {
   ViewChain,
 } from "../../protocol/membership/view-chain.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
-import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { administers, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { StateStore, Storage } from "../../storage/base/contract.ts";
 
 /** Minimum interval between sending view links to one replica, and between requests to it. */
@@ -58,7 +58,7 @@ export class Views {
 
   /** Only the administrators of the newest view have rights. */
   administers(signKey: Uint8Array): boolean {
-    return this.#chain.newest.administrators.some((key) => sameBytes(key, signKey));
+    return administers(this.#chain.newest, signKey);
   }
 
   isMember(signKey: Uint8Array): boolean {

@@ -4,7 +4,7 @@
  * directory. Every implementation must pass `test/unit/storage/contract.ts`.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import type { Position } from "../../protocol/base/position.ts";
+import type { HistoryPoint, Position } from "../../protocol/base/position.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { KeptHistory } from "./kept-history.ts";
 import type { DiskObserver } from "./watched-store.ts";
@@ -60,7 +60,7 @@ export type JournalRecord =
 export interface JournalSummary {
   readonly founding: Founding;
   /** The instance before the first record. In a new journal, this is instance 0 with the genesis digest. */
-  readonly base: JournalBase;
+  readonly base: HistoryPoint;
   /** The first and last instance with a record; there are no gaps. Both are 0 if there are none. */
   readonly first: number;
   readonly last: number;
@@ -82,19 +82,13 @@ export interface JournaledRegency {
   readonly wanted: number;
 }
 
-/** The instance before the first record, and its history digest. */
-export interface JournalBase {
-  readonly instance: number;
-  readonly digest: Digest;
-}
-
 export interface Journal {
   /** Does not follow later writes. */
   readonly atOpen: JournalSummary;
   /** Waits for earlier appends, and must not overlap with later ones. @throws like `append` and `read` */
   summarize(): Promise<JournalSummary>;
   /** The instance before the first record that is on disk. */
-  readonly base: JournalBase;
+  readonly base: HistoryPoint;
   /** The newest instance with a record on disk, or `base.instance`. */
   readonly last: number;
   /** The approximate size of all instance records. */

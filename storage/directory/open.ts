@@ -5,9 +5,10 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ByteStore } from "../base/byte-store.ts";
-import type { Founding, JournalBase, Repair, Storage } from "../base/contract.ts";
+import type { Founding, Repair, Storage } from "../base/contract.ts";
 import { foundJournal, rebaseJournal, StoredJournal } from "../journal/journal.ts";
 import { JOURNAL_FORMAT, JOURNAL_FORMAT_FILES } from "../journal/records.ts";
 import { readRecord, type Scan, scanJournal } from "../journal/scan.ts";
@@ -178,7 +179,7 @@ class Opening {
   }
 
   /** Also true if the journal ends at that instance with another batch, which was accepted but not decided. */
-  async #endsBefore(scan: Scan, { instance, digest }: JournalBase): Promise<boolean> {
+  async #endsBefore(scan: Scan, { instance, digest }: HistoryPoint): Promise<boolean> {
     const { summary, held } = scan;
     if (held.last !== instance) return held.last < instance;
     return summary.base.instance < instance && (await this.#digestAt(scan, instance)) !== digest;
@@ -217,7 +218,7 @@ class Opening {
     if (!unused && !repaired) {
       this.#missing("journal", "the journal was missing");
     }
-    const base: JournalBase = { instance, digest };
+    const base: HistoryPoint = { instance, digest };
     const forgotten = unused ? null : { until: null, regency: 0 };
     const keptCertificate = state.installNote?.certificate ?? null;
     const format = journalFormatAfter(state);

@@ -14,6 +14,7 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, assertNever } from "../../protocol/base/errors.ts";
+import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import { type ByteStore, type Change, damaged, isFileValue, WHOLE_STORE } from "../base/byte-store.ts";
@@ -21,7 +22,6 @@ import type {
   Founding,
   InstanceRecord,
   Journal,
-  JournalBase,
   JournaledRegency,
   JournalRecord,
   JournalSummary,
@@ -70,7 +70,7 @@ function bytesOf(waiting: Waiting): number {
 
 export interface Beginning {
   readonly founding: Founding;
-  readonly base: JournalBase;
+  readonly base: HistoryPoint;
   readonly keptCertificate: Certificate | null;
   readonly forgotten: JournalSummary["forgotten"];
   readonly format: number;
@@ -134,7 +134,7 @@ function emptyScan(
 export async function rebaseJournal(
   store: ByteStore,
   crypto: Crypto,
-  options: { scan: Scan; base: JournalBase; certificate: Certificate | null; format: number },
+  options: { scan: Scan; base: HistoryPoint; certificate: Certificate | null; format: number },
 ): Promise<Scan> {
   const { scan, base, certificate } = options;
   const { summary, held, controls } = scan;
@@ -183,7 +183,7 @@ export class StoredJournal implements Journal {
   readonly #crypto: Crypto;
   readonly #queue: WriteQueue<Waiting>;
   readonly #held: HeldRecords;
-  #base: JournalBase;
+  #base: HistoryPoint;
   #last: number;
   /** Lower instances are deleted, or about to be. */
   #readFrom: number;
@@ -224,7 +224,7 @@ export class StoredJournal implements Journal {
     });
   }
 
-  get base(): JournalBase {
+  get base(): HistoryPoint {
     return this.#base;
   }
 

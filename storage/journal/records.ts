@@ -9,11 +9,12 @@ import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { BATCH_BYTES_MAX, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { batchDigestOf, decodeBatch, holdsUpgrade, isOutlined } from "../../protocol/ordering/batch.ts";
 import { type Certificate, certificateSchema } from "../../protocol/ordering/messages.ts";
 import { type FileValue, numberedKey, numberOf } from "../base/byte-store.ts";
-import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "../base/contract.ts";
+import type { Founding, InstanceRecord, JournalSummary } from "../base/contract.ts";
 
 /** The journal's initial format number. A new format must take the next free number, `JOURNAL_FORMAT_FILES` + 1. */
 export const JOURNAL_FORMAT = 2;
@@ -42,7 +43,7 @@ export interface ControlRecord {
   readonly regency: number;
   /** The highest regency requested in this view. */
   readonly wanted: number;
-  readonly base: JournalBase;
+  readonly base: HistoryPoint;
   /** The lowest write number that must still exist; the records of earlier writes were deleted on purpose. */
   readonly writesFrom: number;
   /** The control records of writes below this number were deleted. */
@@ -171,7 +172,7 @@ export function decodeControl(crypto: Crypto, key: Uint8Array, value: Uint8Array
   const reader = new Reader(value.subarray(CHECKSUM_BYTES));
   const view = reader.u32();
   const regency = reader.u32();
-  const base: JournalBase = { instance: reader.u53(), digest: reader.rawLatin1(32) };
+  const base: HistoryPoint = { instance: reader.u53(), digest: reader.rawLatin1(32) };
   const writesFrom = reader.u53();
   const controlsFrom = reader.u53();
   const superseded = decodeWrites(reader);

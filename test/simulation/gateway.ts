@@ -17,7 +17,8 @@ import type { ClientConnection, Gateway } from "../../server/network/base/contra
 import { authenticator } from "../../server/network/gateway/authenticator.ts";
 import type { Carrier } from "../../server/network/gateway/carrier.ts";
 import type { ClientSession } from "../../server/network/gateway/client-session.ts";
-import { ClientSessions, GATEWAY_LIMITS, type SessionTime } from "../../server/network/gateway/client-sessions.ts";
+import { ClientSessions, GATEWAY_LIMITS } from "../../server/network/gateway/client-sessions.ts";
+import type { SessionTime } from "../../server/network/gateway/sealed-queue.ts";
 import { OPEN_GATEWAY_EVENTS } from "../support/network-stubs.ts";
 import { observed } from "./altered-transport.ts";
 import { type Endpoint, type Network, Stream, type StreamEnd } from "./network.ts";

@@ -23,7 +23,6 @@ const KINDS: Readonly<Record<string, string | null>> = {
   UNKNOWN_STEP: null,
   // Who controls the cluster, and then who votes.
   SEATS: null,
-  NAMES_UNKNOWN: null,
   // Who may write or read what.
   EFFECTS_UNKNOWN: null,
   NAME_REVOKES: "clients lose all rights",

@@ -7,9 +7,9 @@ import { counted } from "../../../client/base/text.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { hostPort } from "../../../protocol/config/host-name.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
-import type { View } from "../../../protocol/ordering/view.ts";
+import { administers, type View } from "../../../protocol/ordering/view.ts";
 import { type Finding, SOLE_CONTROL } from "../finding.ts";
-import { administeringParties, administers, type NamedView, partyOfKey, seatsOf } from "../parties.ts";
+import { administeringParties, type NamedView, partyOfKey, seatsOf } from "../parties.ts";
 import { append } from "./phrases.ts";
 
 const HOLDERS_LISTED_MAX = 2;

@@ -36,7 +36,7 @@ import type { Carrier, CarrierLimits, Receivers } from "./carrier.ts";
 import { ClientSession, type Question, type SessionOwner } from "./client-session.ts";
 import { FloodGuard } from "./flood-guard.ts";
 import { GatewayEncryption } from "./gateway-encryption.ts";
-import { SealedQueue } from "./sealed-queue.ts";
+import { SealedQueue, type SessionTime } from "./sealed-queue.ts";
 import { WasteLimit } from "./waste-limit.ts";
 
 export interface GatewayLimits extends CarrierLimits {
@@ -57,13 +57,6 @@ export const GATEWAY_LIMITS: GatewayLimits = {
   handshakeMs: HANDSHAKE_MS_MAX,
   idleMs: IDLE_CONNECTION_MS_MAX,
 };
-
-export interface SessionTime {
-  /** A monotonic clock. */
-  nowMs(): number;
-  /** Repeats `run` until the returned function is called. */
-  every(periodMs: number, run: () => void): () => void;
-}
 
 const REAL_TIME: SessionTime = {
   nowMs: () => performance.now(),

@@ -32,8 +32,10 @@ export type SealedSender = Pick<ClientConnection, "account" | "send" | "turnedAw
   readonly administers: boolean;
 };
 
-interface Time {
+export interface SessionTime {
+  /** A monotonic clock. */
   nowMs(): number;
+  /** Repeats `run` until the returned function is called. */
   every(periodMs: number, run: () => void): () => void;
 }
 
@@ -45,7 +47,7 @@ interface Waiting {
 
 export class SealedQueue {
   readonly #answer: (message: Uint8Array) => Promise<Uint8Array | null>;
-  readonly #time: Time;
+  readonly #time: SessionTime;
   /** In round-robin order. No list is empty. */
   readonly #waiting = new Map<Digest, Waiting[]>();
   readonly #running = new Map<Digest, number>();
@@ -53,7 +55,7 @@ export class SealedQueue {
   #paidMs = Number.NEGATIVE_INFINITY;
   #endPause: (() => void) | null = null;
 
-  constructor(answer: (message: Uint8Array) => Promise<Uint8Array | null>, time: Time) {
+  constructor(answer: (message: Uint8Array) => Promise<Uint8Array | null>, time: SessionTime) {
     this.#answer = answer;
     this.#time = time;
   }

@@ -4,10 +4,11 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Kv, newIdentity, UnknownOutcomeError } from "../../../client/index.ts";
 import type { Reply } from "../../../protocol/gateway/client-frames.ts";
-import { decodeResult, decodeResults } from "../../../protocol/store/commands.ts";
+import { decodeResults } from "../../../protocol/store/commands.ts";
 import { ANY_SIZE, FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
+import { decodeResult } from "../../support/results.ts";
 import { WireClient } from "../../support/wire.ts";
 
 const put = (key: string, value: string) =>

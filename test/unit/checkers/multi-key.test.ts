@@ -5,12 +5,13 @@
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
-import { type Command, decodeResult, decodeResults, encodeResult } from "../../../protocol/store/commands.ts";
+import { type Command, decodeResults, encodeResult } from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
 import { MultiKeyChecker } from "../../simulation/checkers/multi-key.ts";
 import { Replay, type ReplayOptions } from "../../simulation/checkers/replay.ts";
 import { assertLinearizable, historyOf, type WireCall } from "../../simulation/checkers/wire-history.ts";
 import { seeded } from "../../simulation/random.ts";
+import { decodeResult } from "../../support/results.ts";
 import { searched } from "../../support/soak.ts";
 import { ALICE, BOB, CAROL, command, decodeCommand, get, put, request } from "../service/fixtures.ts";
 import { CHAIN, entryAt, type LogEntry, logOf, ruleBroken } from "./fixture.ts";

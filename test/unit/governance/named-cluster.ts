@@ -1,5 +1,6 @@
 /** Four parties whose administrators have names. Dave has a client. */
 import { expect } from "vitest";
+import { remaining } from "../../../admin/ballots/progress.ts";
 import { Survey } from "../../../admin/ballots/survey.ts";
 import { type ProposedChange, stepsOf } from "../../../admin/route/steps.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
@@ -46,7 +47,7 @@ export class NamedParties extends Parties {
   async reviewText(proposal: Proposal): Promise<string> {
     const survey = await Survey.take(this.client(), WAIT);
     const tally = survey.find(this.idOf(proposal));
-    await survey.look(survey.remainingSteps(tally), WAIT);
+    await survey.look(remaining(tally.proposal, survey.stepsOf(tally)), WAIT);
     const { effects = [], warnings, risks } = survey.infoOf(tally).review;
     return [...effects, ...warnings, ...risks].map(({ text }) => text).join("\n");
   }

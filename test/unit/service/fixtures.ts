@@ -10,7 +10,6 @@ import {
   type Command,
   commandSchema,
   decodeResolution,
-  decodeResult,
   decodeResults,
   encodeCommand,
   type Resolution,
@@ -21,6 +20,7 @@ import { type BatchOutcome, Executor } from "../../../server/service/executor.ts
 import type { ExecutorOptions, Founding } from "../../../server/service/executor-options.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
+import { decodeResult } from "../../support/results.ts";
 
 export const CLUSTER = nodeCrypto.sha256(utf8("a cluster"));
 export const GENESIS = nodeCrypto.sha256(utf8("genesis"));

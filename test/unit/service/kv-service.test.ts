@@ -9,15 +9,10 @@ import {
   REQUEST_BYTES_MAX,
 } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import {
-  type Command,
-  decodeResult,
-  encodeCommand,
-  type Result,
-  type ResultOf,
-} from "../../../protocol/store/commands.ts";
+import { type Command, encodeCommand, type Result, type ResultOf } from "../../../protocol/store/commands.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
+import { decodeResult } from "../../support/results.ts";
 
 class MapState extends Map<string, Uint8Array> implements ServiceState {
   override set(key: string, value: Uint8Array): this {

@@ -1,5 +1,6 @@
 /** The list of proposals, and the page for one proposal. The console signs nothing; it shows the commands to run. */
 
+import { isOpen } from "../../../../admin/ballots/progress.ts";
 import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import { isAbridged } from "../../../../admin/review/effects/phrases.ts";
 import { isStandard, SOLE_CONTROL } from "../../../../admin/review/finding.ts";
@@ -35,10 +36,6 @@ const STATES: Readonly<Record<ProposalInfo["state"], readonly [words: string, to
   expired: ["Expired", "bad"],
   superseded: ["Superseded", "silent"],
 };
-
-function isOpen({ state }: Standing): boolean {
-  return state === "pending" || state === "approved" || state === "partly-done";
-}
 
 /** Another proposal may have done some of the steps, or the administrators may have changed since. */
 function lacksApprovals({ state, approvals, needed }: Standing): boolean {

@@ -6,7 +6,8 @@ import { ConflictError } from "../../../../client/base/errors.ts";
 import type { Entry } from "../../../../client/base/kv-types.ts";
 import { utf8 as utf8Bytes } from "../../../../protocol/base/bytes.ts";
 import { EARLIER_LIMITS, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
-import { decodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
+import { encodeResults } from "../../../../protocol/store/commands.ts";
+import { decodeResult } from "../../../support/results.ts";
 import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 

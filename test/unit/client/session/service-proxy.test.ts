@@ -7,7 +7,8 @@ import { type ReplicaReply, UnknownOutcomeError } from "../../../../client/index
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { CACHED_REPLY_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { EVERYBODY } from "../../../../protocol/ordering/request.ts";
-import { type Command, decodeResult, encodeCommand } from "../../../../protocol/store/commands.ts";
+import { type Command, encodeCommand } from "../../../../protocol/store/commands.ts";
+import { decodeResult } from "../../../support/results.ts";
 import { behaviours, type FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { LARGE, ordered, requestsOf } from "../received.ts";

@@ -26,7 +26,8 @@ import {
   encodeRequest,
   REQUEST_KINDS,
 } from "../../../../protocol/ordering/request.ts";
-import { decodeResult, encodeCommand, encodeResult } from "../../../../protocol/store/commands.ts";
+import { encodeCommand, encodeResult } from "../../../../protocol/store/commands.ts";
+import { decodeResult } from "../../../support/results.ts";
 import { searched } from "../../../support/soak.ts";
 import { decodeCommand } from "../../service/fixtures.ts";
 

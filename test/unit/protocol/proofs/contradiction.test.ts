@@ -1,11 +1,12 @@
 /** Contradictory notes, and the replicas that they incriminate (protocol section 12, "Evidence from notes"). */
 import { describe, expect, it } from "vitest";
-import { contradiction, culprits } from "../../../../protocol/proofs/contradiction.ts";
+import { contradiction } from "../../../../protocol/proofs/contradiction.ts";
 import type { ChangesNote, Note, NoteEntry, TreeNote } from "../../../../protocol/proofs/note.ts";
 import { inRanges } from "../../../../protocol/proofs/note.ts";
 import { checkEvidence, evidenceText, noteEvidence, parseEvidence } from "../../../../protocol/proofs/note-evidence.ts";
 import type { SignedNote } from "../../../../protocol/proofs/receipt.ts";
 import { EVERY_KEY, rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
+import { culprits } from "../../../support/culprits.ts";
 import { Notary, outcomeOf, put, TIME_MS, WRITER } from "./notary.ts";
 
 const notary = new Notary();
