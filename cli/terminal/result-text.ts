@@ -1,5 +1,5 @@
 /** The results of reads and writes of keys, in each output format. */
-import type { DeletedRange } from "../../client/base/kv-types.ts";
+import type { Deleted, DeletedRange, Swap } from "../../client/base/kv-types.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import type { Format } from "./io.ts";
 import { type ShownStamp, STAMP_HEADINGS, stampCells, stampFields } from "./stamp-text.ts";
@@ -81,13 +81,7 @@ export function writtenText(format: Format, written: Written): string {
   return tableText(["KEY", "REVISION", "CREATED", "VERSION"], [row]);
 }
 
-interface Swapped {
-  readonly key: Uint8Array;
-  readonly swapped: boolean;
-  readonly revision: bigint;
-}
-
-export function swappedText(format: Format, outcome: Swapped): string {
+export function swappedText(format: Format, outcome: Swap & { readonly key: Uint8Array }): string {
   const revision = String(outcome.revision);
   if (format === "raw") return revision;
   if (format === "simple") return `${outcome.swapped ? "swapped" : "not swapped"} revision ${revision}\n`;
@@ -98,13 +92,7 @@ export function swappedText(format: Format, outcome: Swapped): string {
   return tableText(["KEY", "SWAPPED", "REVISION"], [row]);
 }
 
-interface Deleted {
-  readonly key: Uint8Array;
-  readonly deleted: boolean;
-  readonly revision: bigint;
-}
-
-export function deletedText(format: Format, outcome: Deleted): string {
+export function deletedText(format: Format, outcome: Deleted & { readonly key: Uint8Array }): string {
   const revision = String(outcome.revision);
   if (format === "json") {
     return `${JSON.stringify({ ...bytesField("key", outcome.key), deleted: outcome.deleted, revision })}\n`;

@@ -440,8 +440,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "7: administrators are those of the newest view",
     foundBy: "test/unit/membership/views.test.ts",
     file: "server/membership/views.ts",
-    find: "this.#chain.newest.administrators.some(",
-    replace: "this.#chain.genesis.administrators.some(",
+    find: "administers(this.#chain.newest, signKey)",
+    replace: "administers(this.#chain.genesis, signKey)",
   },
   {
     name: "guests-of-a-stolen-key-stay",
