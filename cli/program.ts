@@ -192,7 +192,7 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
   // Added last, so that `kv --help` lists it in the last group.
   program.helpCommand("help [command]", "show help for a command");
   const examples = ["kv dev", "kv put greeting hello", "kv get greeting -o json", "kv status"];
-  return program.addHelpText("after", helpTail({ notes: EXIT_CODES, examples }));
+  return program.addHelpText(...helpTail({ notes: EXIT_CODES, examples }));
 }
 
 /** Returns the exit code. `argv` excludes the interpreter and script. */

@@ -19,10 +19,7 @@ const TRUST =
 export function auditCommand(io: Io, end: (code: number) => void): Command {
   return new Command("audit")
     .description("archive the certified log outside the cluster, verify it, and see who changed what")
-    .addHelpText(
-      "after",
-      helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }),
-    )
+    .addHelpText(...helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }))
     .addCommand(followCommand(io))
     .addCommand(checkCommand(io, end))
     .addCommand(logCommand(io, end));
@@ -40,8 +37,7 @@ function followCommand(io: Io): Command {
     )
     .option("--origin <file>", "for a new archive of a restored cluster: the snapshot it was restored from")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command needs a client key that can read every key. The archive retains deleted values. Replicas usually keep 120,000\n" +
           "instances of the log, but only about 10 seconds of it while they are freeing disk space. If the log is no longer available,\n" +
@@ -72,8 +68,7 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
     .option("--former-view", "accept an archive whose first snapshot relies on replica keys that have been replaced")
     .addOption(anyClusterOption("archive"))
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The exit code is 4 if there is a gap, corruption, a missing file, a contradiction, or a false or invalid receipt. It is 1 if\n" +
           "the only problem is a receipt that the archive does not cover. Without --former-view, it is also 4 if the first snapshot\n" +
@@ -127,8 +122,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
     .addOption(anyClusterOption("archive"))
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Each line shows the revision, time, writer, put or delete, key and value, oldest first. Changes in one transaction share a\n" +
           "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +

@@ -64,8 +64,7 @@ export function benchCommand(io: Io): Command {
       }).preset("250"),
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command writes keys starting at bench/00000000 and does not delete them. Throughput is the median of the rounds; latency\n" +
           "and CPU are measured over all rounds. CPU time is available for replicas on this machine and for those with /metrics.\n" +

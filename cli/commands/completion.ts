@@ -12,8 +12,7 @@ export function completionCommand(io: Io): Command {
     .description("print a shell completion script")
     .addArgument(new Argument("<shell>", "shell to generate the script for").choices(SHELLS))
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "bash, in ~/.bashrc:  source <(kv completion bash)\n" +
           "zsh, in ~/.zshrc:    source <(kv completion zsh)\n" +

@@ -66,8 +66,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
     .option("--time-left", "also show the seconds until the key's TTL or lease ends, or - for a permanent key")
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. On a terminal, control\n" +
           "characters are escaped as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints the revision, time and writer\n" +
@@ -140,8 +139,7 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(receiptOption())
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: `Exit code 1 if the key does not exist; a receipt then proves that.\n${RECEIPT_NOTE}`,
         json: '{"key","deleted":true,"revision":"16"}, for a prefix {"deleted":3,"revision":"16"}; keyBase64 for bytes that are not UTF-8',
         examples: ["kv delete greeting", "kv delete lock --if-revision 12", "kv delete --prefix session/"],

@@ -40,8 +40,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Exit code 1 if no version is retained. -o simple prints the revision, put or delete, key and value, separated by tabs and with\n" +
           "control characters escaped. --stamps adds the time and writer after the revision.",
@@ -108,8 +107,7 @@ export function countCommand(io: Io): Command {
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: "Without --prefix, --from or --to, the command counts all keys.",
         json: '{"count":3}',
         examples: ["kv count", "kv count --prefix user/"],
@@ -130,8 +128,7 @@ export function compactCommand(io: Io): Command {
     .argument("[revision]", "oldest revision that remains readable", parseRevision)
     .option("--all", "discard all history before the current revision")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The cluster also compacts old history automatically; see kv retention. Data that exists at REVISION or later is not affected.\n" +
           "Changes remain readable until they are 30 seconds old, so that running watches do not miss any. Disk space is then freed.\n" +

@@ -118,8 +118,7 @@ export function importCommand(io: Io): Command {
     .addOption(formerViewOption())
     .option("--yes", "has no effect, because the import asks no question")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           'Input has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. It is safe to repeat an import.\n" +
@@ -334,8 +333,7 @@ export function exportCommand(io: Io): Command {
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "All records are read at one revision, even while clients are writing. If a very old cluster has no history yet, the file may\n" +
           "contain only some of the concurrent writes, so stop the writers first.\n" +

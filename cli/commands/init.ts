@@ -162,8 +162,7 @@ export function initCommand(io: Io): Command {
       "create new keys for this replica, or for the one configured by QUORATE_ variables; then activate them with kv view rotate-key",
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command writes DIR/cluster.json (public), DIR/admin.key and DIR/client.key. For each replica it writes node.yaml,\n" +
           "replica.key and data into DIR/replica-N. For several hosts, copy cluster.json and one replica-N directory to each.\n" +

@@ -33,8 +33,7 @@ export function mirrorCommand(io: Io): Command {
         .default(5_000, "5s"),
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Readers verify each response against a quorum-signed tree head, so they need not trust the mirror or a cache in front of it;\n" +
           "see kv get --mirror. Anyone who can reach the address can read the whole prefix, including from a web page. The mirror's\n" +

@@ -29,8 +29,7 @@ export function nameCommand(io: Io): Command {
   return new Command("name")
     .description("list and set the names of replicas, administrators and clients")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: "A name is PARTY or PARTY/LABEL. All keys with the same PARTY belong to one party.",
         examples: ["kv name list", "kv name set 0=alice 1=bob"],
       }),
@@ -59,8 +58,7 @@ function listCommand(io: Io): Command {
     .description("show all replicas, administrators and clients with their keys and names")
     .option(...READER_KEY_OPTION)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           'The role "none" is a key that has a name, but no role in the cluster, such as the key of a former party.',
         json: '{"names":[{"key","role":"replica"|"administrator"|"client"|"none","replica":0 or null,"name" or null}]}',
@@ -89,8 +87,7 @@ function setCommand(io: Io): Command {
     .addOption(forceOption());
   return withPropose(command)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "WHO is a replica id; a key or client id, or its first 8 digits (see kv name list); an existing name that belongs to only one\n" +
           "key; or a file with the output of kv admin-key -o json or kv id -o json.",

@@ -41,7 +41,7 @@ function partyChange(name: string, description: string, help: { notes: string; e
     .option("--dry-run", "show the steps, but do not sign them")
     .addOption(forceOption());
   const json = `{"applied":true,"steps":[{"type","title","fields"}]}; ${PROPOSED_JSON}`;
-  return withPropose(command).addHelpText("after", helpTail({ ...help, json }));
+  return withPropose(command).addHelpText(...helpTail({ ...help, json }));
 }
 
 function withJoining(command: Command): Command {
@@ -67,8 +67,7 @@ function successorCommand(io: Io): Command {
     .argument("[successor]", "the party that will own its keys and leases", lowerCase)
     .option("--none", "delete the party's successor, so that its keys have no owner")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "No key is rewritten. A key counts towards the successor's quota once the successor writes it. To write them, its clients need the usual rights.",
         json: `{"applied":true,"steps":[…]}; ${PROPOSED_JSON}`,

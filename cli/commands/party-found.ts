@@ -71,8 +71,7 @@ export function foundCommand(io: Io): Command {
       "with --from-snapshot: accept a file whose proof relies on keys that have since been replaced",
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Every party runs this with the same party files and options. It writes charter.json, cluster.json, node.yaml and data into\n" +
           "DIR, without contacting any other machine. Then compare the whole fingerprint with every other party, over a channel that\n" +

@@ -37,8 +37,7 @@ export function partyCommand(io: Io): Command {
     .addCommand(foundCommand(io))
     .addCommand(fingerprintCommand(io))
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "A party is an organisation with one replica, one administrator key and one client. Its secret keys never leave it.\n" +
           "To found a cluster, each party runs kv party init, sends its party file to all others, runs kv party found, and compares the\n" +
@@ -85,8 +84,7 @@ function partyInitCommand(io: Io): Command {
     .addOption(id("--replaces <id>", "id of the replica whose address the new one takes over"))
     .addOption(mirroredOption("with --join: "))
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command writes the secret keys replica.key, admin.key and client.key into DIR, and the public NAME.party.json.\n" +
           "Only the party file leaves DIR. You can move admin.key to an offline machine right away.\n" +
@@ -177,8 +175,7 @@ function fingerprintCommand(io: Io): Command {
   return new Command("fingerprint")
     .description("print the cluster file's fingerprint, to compare with the other parties")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The fingerprint covers the whole cluster file and, indirectly, charter.json. It stays the same when members change.\n" +
           "Compare all digits, over a channel that nobody else controls, such as a phone call. The command runs offline, without a key.",

@@ -21,8 +21,7 @@ export function proposalCommand(io: Io): Command {
   return new Command("proposal")
     .description("review, approve and finish changes proposed by administrators")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Every administrator command accepts --propose. The replicas then store the proposal, along with any others, until enough\n" +
           "administrators have approved it, each from their own machine. The last approval applies the change.",
@@ -52,8 +51,7 @@ function listCommand(io: Io): Command {
     .option(...READER_KEY_OPTION)
     .option("--all", "also list finished proposals that have not expired yet")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         json: `{"proposals":[…]}; each item is ${AS_SHOW}`,
         examples: ["kv proposal list", "kv proposal list -o json"],
       }),
@@ -74,8 +72,7 @@ function showCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...READER_KEY_OPTION)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Everything except the names comes from the signed bytes. The note is the proposer's own text and is not verified.",
         json: PROPOSAL_JSON,
@@ -102,8 +99,7 @@ function approveCommand(io: Io): Command {
     .addOption(forceOption())
     .addOption(withoutOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "An approval cannot be withdrawn. Before you approve new keys, confirm them with their owner over a channel that the proposer\n" +
           "does not control. If a replica is joining, the last approval waits until that replica has fetched the state.",
@@ -123,8 +119,7 @@ function rejectCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...ADMIN_KEY_OPTION)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "A rejection is advisory: enough other administrators can still approve the change. You can approve a proposal after rejecting\n" +
           "it, but not reject it after approving it.",
@@ -158,8 +153,7 @@ function finishCommand(io: Io): Command {
     .option(...FORCE_STOP)
     .addOption(withoutOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The last approval does this automatically. If it was interrupted, any party can resume. No step takes effect twice.",
         json: AS_SHOW,
@@ -178,8 +172,7 @@ function logCommand(io: Io): Command {
     .option(...READER_KEY_OPTION)
     .option("--limit <n>", "show only the newest n", integerIn({ min: 1, max: 1_000_000 }))
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The log contains every administrative change, whether or not it was\n" +
           "proposed. It shows the current names. -o table prints one line per change.",
@@ -206,8 +199,7 @@ function exportCommand(io: Io): Command {
     .argument("<file>", "output file; it contains no secrets")
     .option(...READER_KEY_OPTION)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The signing machine needs only this file, cluster.json and admin.key. It verifies the file against cluster.json. It shows only\n" +
           "the names that it can verify: by charter.json next to cluster.json, and by FILE.names, which this command writes if keys were\n" +
@@ -247,8 +239,7 @@ function importCommand(io: Io): Command {
     .addOption(forceOption())
     .addOption(withoutOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command reviews the proposal with the cluster's state, which its signers could not see. If that shows a risk, it prints the\n" +
           "review, and submits nothing without --force. Names in the file that differ from the cluster's are such a risk, and also need confirmation.",

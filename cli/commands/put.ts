@@ -51,8 +51,7 @@ export function putCommand(io: Io): Command {
     .addOption(receiptOption())
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\n${RECEIPT_NOTE}`,
         json: '{"key","revision":"12","createRevision":"12","version":1}; keyBase64 for bytes that are not UTF-8',
         examples: [
@@ -116,8 +115,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(keepTtlOption())
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\nIf the key is at a different revision, the command prints that revision (0 for a missing key) and exits with code 4.`,
         json: '{"key","swapped":true,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
         examples: ["kv cas lock --expect absent held-by-me", "kv cas lock --expect 12 held-by-you -o json"],

@@ -45,8 +45,7 @@ export function rangeCommand(io: Io): Command {
     .addOption(consistencyOption())
     .addOption(revisionOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. If a very old cluster has no\n" +
           "history yet, the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +

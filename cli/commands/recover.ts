@@ -27,8 +27,7 @@ export function recoverCommand(io: Io): Command {
     )
     .option("--wait", "wait until the replica has been restarted and is voting again")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Stop the replica first. The command moves its journal, state and staging to aside/recover-N in its data directory, and deletes\n" +
           "nothing. At its next start, kv-server fetches the state and the log from the other replicas and verifies them. Recover only\n" +

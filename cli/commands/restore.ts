@@ -62,8 +62,7 @@ export function restoreCommand(io: Io): Command {
     .option("--yes", "do not ask for confirmation")
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command prints each change (create, change or delete) and asks for confirmation. The changes are new writes of this\n" +
           "client. If its rights, a rule or its quota forbid one, the command names the key, changes nothing and exits with code 4.\n" +

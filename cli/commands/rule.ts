@@ -26,8 +26,7 @@ export function ruleCommand(io: Io): Command {
     .option("--shared", "every party's main client may read and write the prefix without a grant")
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "owned: any party may create a key, and only that party may change it, delete it, or give it away with kv offer.\n" +
           "append: clients may create keys, but not change or delete them.\n" +
@@ -46,7 +45,7 @@ export function ruleCommand(io: Io): Command {
     .description("delete the rule for a prefix; its keys are kept")
     .addArgument(prefix())
     .addOption(base64Option())
-    .addHelpText("after", helpTail({ json: JOINT_JSON, examples: ["kv rule delete names/ --propose"] }))
+    .addHelpText(...helpTail({ json: JOINT_JSON, examples: ["kv rule delete names/ --propose"] }))
     .action((text: string, options: ArgumentForm, command: Command) =>
       submitJoint(io, command, { type: "rule", prefix: argumentIn(text, options, "PREFIX"), kind: null }),
     );
@@ -57,8 +56,7 @@ export function ruleCommand(io: Io): Command {
       /^none$/i.test(size) ? "none" : parseSize(size),
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "A party's usage is the size of each value that it wrote last, plus 8 bytes per key byte and 2 KiB per key and per lease.\n" +
           "With a default quota, each party is also limited to a share of the history, and clients without a party cannot add data.",
@@ -71,7 +69,7 @@ export function ruleCommand(io: Io): Command {
     );
   return new Command("rule")
     .description("manage prefix rules and party quotas")
-    .addHelpText("after", helpTail({ examples: ["kv rule list", "kv rule set names/ owned --shared --propose"] }))
+    .addHelpText(...helpTail({ examples: ["kv rule list", "kv rule set names/ owned --shared --propose"] }))
     .addCommand(set)
     .addCommand(remove)
     .addCommand(quota)
@@ -82,8 +80,7 @@ function listCommand(io: Io): Command {
   return new Command("list")
     .description("list the rules, the quotas and each party's usage")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         json:
           '{"rules":[{"prefix":{"text","hex"},"kind","shared"}],"quotas":[{"party","bytes"}],"usage":[{"party" or null,"quotaBytes" or null,' +
           '"usedBytes","keys","valueBytes","leases","historyChanges","historyBytes"}]}; a successor also has "inherited":{"bytes","keys","leases"}',

@@ -41,8 +41,7 @@ export function signCommand(io: Io): Command {
     .addOption(forceOption())
     .addOption(withoutOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command shows what would change, and adds your signature to the file, which contains no secrets. For an exported proposal,\n" +
           "it works offline and needs only cluster.json and admin.key; submit the approval with kv proposal import. A --sign-only file is\n" +

@@ -89,8 +89,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Exit code 3 if the cluster cannot order writes, or is split. If the reports do not show a voting quorum, the command confirms\n" +
           "this with a no-op request. Exit code 4 if the replicas refuse to report. Exit code 5 if the cluster serves, but a member is\n" +

@@ -31,8 +31,7 @@ export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
     .description("execute a transaction read from standard input")
     .addOption(receiptOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: `Each line is a condition, an operation or else. If all conditions hold, the operations before else are executed, otherwise those
 after it. All changes get one revision, or nothing is changed. Exit code 4 if a condition does not hold.
 

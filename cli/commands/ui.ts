@@ -26,8 +26,7 @@ export function uiCommand(io: Io): Command {
     )
     .option("--no-open", "print the URL without opening a browser")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The page connects directly to the replicas with your client key and verifies their responses. It can also fetch receipts and\n" +
           "check files, like kv verify. The URL contains a secret token, so do not share it.\n" +

@@ -30,8 +30,7 @@ export function upgradeCommand(io: Io): Command {
     .option("--yes", "do not ask for confirmation");
   return withPropose(command)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The level determines which commands all replicas can execute. First install the new release on every replica, then raise the\n" +
           "level. Until then, a replica can be rolled back to the earlier release; afterwards it cannot. A replica that does not support\n" +

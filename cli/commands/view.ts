@@ -39,8 +39,7 @@ export function viewCommand(io: Io): Command {
   return new Command("view")
     .description("show or change the cluster membership and level")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "A view is the list of replicas and the number of them that must agree. Each change creates a new view: it adds, removes,\n" +
           "replaces or moves one replica, or changes its keys, f or the administrators. Changes need an administrator key. Clients\n" +
@@ -69,8 +68,7 @@ function showCommand(io: Io): Command {
       integerIn({ min: 0, max: 0xffff_ffff }),
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: "This command needs the key of a client with rights, or an administrator key (--identity admin.key).",
         json:
           '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1,"names":[]},' +
@@ -129,8 +127,7 @@ function proposable(name: string, description: string, examples: readonly string
     )
     .option(...SIGN_ONLY_OPTION)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: "If too few replicas would be running afterwards, the command needs --force.",
         json:
           '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +

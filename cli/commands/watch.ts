@@ -67,8 +67,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
     .addOption(stampsOption())
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The watch runs until Ctrl-C or --count, and then exits with code 0. With --count, an interrupted watch exits with code 3.\n" +
           "It prints the revision, put or delete, key and value, separated by\n" +

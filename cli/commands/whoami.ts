@@ -15,8 +15,7 @@ export function whoamiCommand(io: Io): Command {
   return new Command("whoami")
     .description("show this client's name, party, rights and quota")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         json:
           '{"id","name","party","isMain","parent","read","write","expiresMs","usage","rules","hasPolicy","parties","clients"}; ' +
           "prefixes, usage and rules have the same format as in kv rule list",

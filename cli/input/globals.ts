@@ -209,11 +209,12 @@ function unreadableCluster(choice: { path: string; named: boolean }, cause: unkn
   return new QuorateError("CONFIG_MISSING", `cluster file ${choice.path} does not exist; ${todo}`, {}, cause);
 }
 
-export function helpTail(parts: { json?: string; notes?: string; examples: readonly string[] }): string {
+/** The arguments of `addHelpText` for the text below the options. */
+export function helpTail(parts: { json?: string; notes?: string; examples: readonly string[] }): ["after", string] {
   const blocks = [
     parts.notes === undefined ? "" : `\n${parts.notes}\n`,
     parts.json === undefined ? "" : `\nWith -o json (stable): ${parts.json}\n`,
     `\nExamples:\n${parts.examples.map((example) => `  $ ${example}`).join("\n")}`,
   ];
-  return blocks.join("");
+  return ["after", blocks.join("")];
 }
