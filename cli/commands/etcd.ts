@@ -16,7 +16,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_SUPPORTED_MIN } from "../../protocol/base/levels.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
-import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
 import { governed } from "../proposal/connection.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -64,8 +64,7 @@ export function etcdCommand(io: Io): Command {
     .option("--tls-client-ca <file>", "require client certificates signed by this CA (PEM)")
     .option("--admin-key <file...>", "allow all etcd clients to move the leader, using these administrator key files")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "etcd clients connect to this address as they would to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
           "Responses are verified against several replicas, so they are correct even if some replicas lie. Every etcd client gets all\n" +
@@ -76,8 +75,7 @@ export function etcdCommand(io: Io): Command {
       }),
     )
     .action(async (options: EtcdOptions, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple"]);
+      const { globals } = globalsAndFormat(command, ["simple"]);
       const wanted = listenOptions(options);
       const session = { timeoutMs: TIMEOUT_MS };
       const connect = () => openKv(globals, io, session);

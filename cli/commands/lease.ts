@@ -10,7 +10,7 @@ import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { parseLease } from "../input/numbers.ts";
 import { parseTtl } from "../terminal/duration.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
@@ -21,7 +21,7 @@ import { writeLines } from "./range.ts";
 export function leaseCommand(io: Io): Command {
   return new Command("lease")
     .description("manage leases, which give keys a time to live (TTL)")
-    .addHelpText("after", helpTail({ examples: ["kv lease grant 60", "kv lease list"] }))
+    .addHelpText(...helpTail({ examples: ["kv lease grant 60", "kv lease list"] }))
     .addCommand(grantCommand(io))
     .addCommand(keepCommand(io))
     .addCommand(revokeCommand(io))
@@ -38,14 +38,9 @@ interface Granted {
 function grantCommand(io: Io): Command {
   return new Command("grant")
     .description("create a lease")
-    .addArgument(
-      new Argument("<seconds>", `TTL: at least ${LEASE_SECONDS_MIN} seconds, or a duration such as 10m`).argParser(
-        parseTtl,
-      ),
-    )
+    .argument("<seconds>", `TTL: at least ${LEASE_SECONDS_MIN} seconds, or a duration such as 10m`, parseTtl)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command does not renew the lease. Attach keys with kv put --lease ID, and keep the lease alive with kv lease keep ID.",
         json: '{"id":"00000000075bcd15","seconds":60}',
@@ -77,8 +72,7 @@ function keepCommand(io: Io): Command {
     .addArgument(idArgument())
     .option("--once", "renew the lease once and exit")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "On Ctrl-C the command exits with code 0, and the lease expires after its TTL. Exit code 4 if the lease no longer exists.",
         json: 'one line after the first renewal, {"id":"00000000075bcd15","seconds":60}',
@@ -135,8 +129,7 @@ function revokeCommand(io: Io): Command {
     .addArgument(idArgument())
     .option("--owner <client>", "only if the lease belongs to this client, as shown by kv lease list")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Allowed for the lease's owner, its party's main client, and clients with all rights. If the owner chose the lease id, the\n" +
           "others must pass --owner. Keys with --ttl share their leases, so such a lease always needs --owner; to end one\n" +
@@ -161,16 +154,14 @@ function listCommand(io: Io): Command {
   return new Command("list")
     .description("list the leases of all clients (needs all rights) or, for a main client, of its party")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: "-o simple prints the lease id, its TTL, the remaining seconds and the owner, separated by tabs.",
         json: 'one line per lease, {"id":"00000000075bcd15","seconds":60,"leftMs":41200,"owner":"<client id>"}',
         examples: ["kv lease list", "kv lease list -o table"],
       }),
     )
     .action(async (_options: object, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json", "table"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       await withKv(globals, io, (kv) => writeLeases(io, format, kv.leases()));
     });
 }

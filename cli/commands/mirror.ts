@@ -1,7 +1,7 @@
 /** `kv mirror`: serves one prefix with proofs over HTTP (docs/operating/mirrors.md). */
 import { Command, InvalidArgumentError, Option } from "commander";
 import { mirroredFault } from "../../protocol/config/mirrored.ts";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
@@ -33,8 +33,7 @@ export function mirrorCommand(io: Io): Command {
         .default(5_000, "5s"),
     )
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Readers verify each response against a quorum-signed tree head, so they need not trust the mirror or a cache in front of it;\n" +
           "see kv get --mirror. Anyone who can reach the address can read the whole prefix, including from a web page. The mirror's\n" +
@@ -44,8 +43,7 @@ export function mirrorCommand(io: Io): Command {
       }),
     )
     .action(async (options: MirrorOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const prefix = options.all ? "" : options.prefix;
       if (prefix === undefined) throw usageError("specify --prefix, or serve every key with --all");
       const fault = mirroredFault([prefix]);

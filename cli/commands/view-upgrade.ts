@@ -3,7 +3,7 @@
  * checks that every member supports that level, because a level cannot be lowered.
  */
 
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import type { Draft } from "../../admin/route/draft.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { helpTail } from "../input/globals.ts";
@@ -23,19 +23,14 @@ export function upgradeCommand(io: Io): Command {
     .description("raise the cluster level to enable the features of a new release")
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
-    .addOption(
-      new Option("--to <level>", `target level (default: ${LEVEL_NEWEST})`).argParser(
-        integerIn({ min: 1, max: LEVEL_NEWEST }),
-      ),
-    )
+    .option("--to <level>", `target level (default: ${LEVEL_NEWEST})`, integerIn({ min: 1, max: LEVEL_NEWEST }))
     .addOption(withoutOption())
     .addOption(forceOption())
     .option("--dry-run", "show what the change would do without applying it")
     .option("--yes", "do not ask for confirmation");
   return withPropose(command)
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The level determines which commands all replicas can execute. First install the new release on every replica, then raise the\n" +
           "level. Until then, a replica can be rolled back to the earlier release; afterwards it cannot. A replica that does not support\n" +
