@@ -4,16 +4,11 @@ import type { CallOptions } from "../../client/base/kv-types.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { PROPOSAL_AHEAD_MS_MAX } from "../../protocol/governance/proposal.ts";
-import { type Removal, removalIn, seatedParties } from "../../protocol/governance/record.ts";
+import { removalIn, seatedParties } from "../../protocol/governance/record.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import type { AccessState } from "../review/access-state.ts";
+import type { AccessState, KnownRemoval } from "../review/access-state.ts";
 import type { GovernanceReads } from "./reads.ts";
-
-export interface KnownRemoval extends Removal {
-  /** Whether its party has no seat, so that it bars every GRANT, however new. */
-  readonly isGone: boolean;
-}
 
 interface Question extends Pick<AccessState, "view" | "names" | "level"> {
   readonly chain: ViewChain;

@@ -15,6 +15,7 @@ import {
   type Succession,
 } from "../../protocol/governance/permissions.ts";
 import type { PresentPage } from "../../protocol/governance/reads.ts";
+import type { Removal } from "../../protocol/governance/record.ts";
 import type { StoredRule } from "../../protocol/governance/rules.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 
@@ -92,4 +93,9 @@ export function keysIn({ writers, changingKeys }: PresentRange): number {
 
 export interface Access extends ClientList {
   readonly state: AccessState;
+}
+
+export interface KnownRemoval extends Removal {
+  /** Whether its party has no seat, so that it bars every GRANT, however new. */
+  readonly isGone: boolean;
 }

@@ -15,8 +15,7 @@ import {
 import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
-import type { KnownRemoval } from "../reads/removals.ts";
-import type { Access, PresentRange } from "./access-state.ts";
+import type { Access, KnownRemoval, PresentRange } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { ClusterUsage } from "./consequences.ts";
 import type { PresentHistory } from "./effects/history.ts";
