@@ -3,7 +3,7 @@
 import { Command, InvalidArgumentError, Option } from "commander";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isName } from "../../protocol/governance/names.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { anyClusterOption } from "../input/trust.ts";
@@ -19,10 +19,7 @@ const TRUST =
 export function auditCommand(io: Io, end: (code: number) => void): Command {
   return new Command("audit")
     .description("archive the certified log outside the cluster, verify it, and see who changed what")
-    .addHelpText(
-      "after",
-      helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }),
-    )
+    .addHelpText(...helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }))
     .addCommand(followCommand(io))
     .addCommand(checkCommand(io, end))
     .addCommand(logCommand(io, end));
@@ -40,8 +37,7 @@ function followCommand(io: Io): Command {
     )
     .option("--origin <file>", "for a new archive of a restored cluster: the snapshot it was restored from")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command needs a client key that can read every key. The archive retains deleted values. Replicas usually keep 120,000\n" +
           "instances of the log, but only about 10 seconds of it while they are freeing disk space. If the log is no longer available,\n" +
@@ -57,8 +53,7 @@ function followCommand(io: Io): Command {
       }),
     )
     .action(async (directory: string, options: { once?: true; every?: number; origin?: string }, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { once = false, every: everyMs = EVERY_MS, origin = null } = options;
       const { followCluster } = await import("../audit/follow-command.ts");
       await followCluster(io, globals, { directory, once, everyMs, origin, format });
@@ -73,8 +68,7 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
     .option("--former-view", "accept an archive whose first snapshot relies on replica keys that have been replaced")
     .addOption(anyClusterOption("archive"))
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The exit code is 4 if there is a gap, corruption, a missing file, a contradiction, or a false or invalid receipt. It is 1 if\n" +
           "the only problem is a receipt that the archive does not cover. Without --former-view, it is also 4 if the first snapshot\n" +
@@ -94,8 +88,7 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
         options: { formerView?: true; anyCluster?: true },
         command: Command,
       ) => {
-        const globals = globalsOf(command);
-        const format = requireFormat(globals, ["simple", "json"]);
+        const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
         const { checkArchive } = await import("../audit/check-command.ts");
         end(await checkArchive(io, globals, { ...options, directory, files, format }));
       },
@@ -129,8 +122,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
     .addOption(anyClusterOption("archive"))
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Each line shows the revision, time, writer, put or delete, key and value, oldest first. Changes in one transaction share a\n" +
           "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +

@@ -66,8 +66,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
     .option("--time-left", "also show the seconds until the key's TTL or lease ends, or - for a permanent key")
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. On a terminal, control\n" +
           "characters are escaped as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints the revision, time and writer\n" +
@@ -135,15 +134,12 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("delete"))
     .description("delete a key")
     .addArgument(bytesArgument("[key]", "key, 1 to 4096 bytes"))
-    .addOption(
-      new Option("--if-revision <revision>", "delete only if the key is at this revision").argParser(parseRevision),
-    )
+    .option("--if-revision <revision>", "delete only if the key is at this revision", parseRevision)
     .addOption(bytesOption("--prefix <prefix>", "delete all keys with this prefix instead of a single key"))
     .addOption(receiptOption())
     .addOption(base64Option())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: `Exit code 1 if the key does not exist; a receipt then proves that.\n${RECEIPT_NOTE}`,
         json: '{"key","deleted":true,"revision":"16"}, for a prefix {"deleted":3,"revision":"16"}; keyBase64 for bytes that are not UTF-8',
         examples: ["kv delete greeting", "kv delete lock --if-revision 12", "kv delete --prefix session/"],

@@ -4,12 +4,13 @@ import { Command, Option } from "commander";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { ConfigExport } from "../import/config-export.ts";
 import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
-import { hasCode, LeaseGuard } from "../import/config-leases.ts";
+import { LeaseGuard } from "../import/config-leases.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
@@ -17,7 +18,7 @@ import { withLoadingCommands } from "../import/other-cluster.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
 import type { Source } from "../import/sources.ts";
 import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
-import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
@@ -117,8 +118,7 @@ export function importCommand(io: Io): Command {
     .addOption(formerViewOption())
     .option("--yes", "has no effect, because the import asks no question")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           'Input has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. It is safe to repeat an import.\n" +
@@ -142,8 +142,7 @@ export function importCommand(io: Io): Command {
       }),
     )
     .action(async (file: string | undefined, options: ImportOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { fromEtcd } = options;
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
       if (options.prefix === "") throw usageError("--prefix is empty; is a variable not set? For no prefix, omit it");
@@ -334,8 +333,7 @@ export function exportCommand(io: Io): Command {
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "All records are read at one revision, even while clients are writing. If a very old cluster has no history yet, the file may\n" +
           "contain only some of the concurrent writes, so stop the writers first.\n" +
@@ -357,8 +355,7 @@ export function exportCommand(io: Io): Command {
       }),
     )
     .action(async (options: ExportOptions, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple", "json"]);
+      const { globals } = globalsAndFormat(command, ["simple", "json"]);
       const { consistency, revision, format, nested } = options;
       if (nested && format !== "json" && format !== "yaml") throw usageError("--nested needs --format json or yaml");
       if (options.leasedKeys && !format) throw usageError("--leased-keys needs --format; JSON lines record leases");

@@ -1,6 +1,6 @@
 /** `kv leader`: moves the leader to another replica. */
 
-import { Argument, Command } from "commander";
+import { Command } from "commander";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
@@ -12,8 +12,7 @@ export function leaderCommand(io: Io): Command {
   return new Command("leader")
     .description("move the leader to another replica (needs an administrator key)")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes: "kv status shows the current leader, and which replica would give the lowest latency as leader.",
         examples: ["kv leader move 1"],
       }),
@@ -24,10 +23,9 @@ export function leaderCommand(io: Io): Command {
 function moveCommand(io: Io): Command {
   return settingCommand("move")
     .description("transfer leadership to another replica without losing requests")
-    .addArgument(new Argument("<id>", "id of the new leader").argParser(integerIn({ min: 0, max: 65_535 })))
+    .argument("<id>", "id of the new leader", integerIn({ min: 0, max: 65_535 }))
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command exits once the replica has become the leader. It remains the leader until it fails or stops, or the membership\n" +
           "changes. If it is down or far behind, the current leader stays and the exit code is 3. A move needs as many administrator\n" +

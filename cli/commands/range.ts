@@ -5,7 +5,7 @@ import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { namedList } from "../cluster/writer-names.ts";
-import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
@@ -45,8 +45,7 @@ export function rangeCommand(io: Io): Command {
     .addOption(consistencyOption())
     .addOption(revisionOption())
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. If a very old cluster has no\n" +
           "history yet, the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
@@ -65,8 +64,7 @@ export function rangeCommand(io: Io): Command {
       }),
     )
     .action(async (options: RangeOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json", "table"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       const range = rangeOf(options);
       const { consistency } = options;
       const list = async (entries: AsyncIterable<ShownEntry>): Promise<void> => {

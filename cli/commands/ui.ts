@@ -5,7 +5,7 @@ import { rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { Command, Option } from "commander";
 import { followViews } from "../cluster/follow.ts";
-import { chooseCluster, chooseIdentity, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, chooseIdentity, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { newScratchFolder } from "../local/scratch-folder.ts";
 import { interruptible, whenAsked } from "../terminal/interrupt.ts";
@@ -26,8 +26,7 @@ export function uiCommand(io: Io): Command {
     )
     .option("--no-open", "print the URL without opening a browser")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The page connects directly to the replicas with your client key and verifies their responses. It can also fetch receipts and\n" +
           "check files, like kv verify. The URL contains a secret token, so do not share it.\n" +
@@ -39,8 +38,7 @@ export function uiCommand(io: Io): Command {
       }),
     )
     .action(async (options: UiOptions, command: Command) => {
-      const globals = globalsOf(command);
-      requireFormat(globals, ["simple"]);
+      const { globals } = globalsAndFormat(command, ["simple"]);
       await serveConsole(io, globals, options);
     });
 }

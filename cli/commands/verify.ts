@@ -1,6 +1,6 @@
 /** `kv verify`: checks receipts and evidence from the cluster file alone (docs/reference/receipts.md). */
 import { Command, Option } from "commander";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, globalsAndFormat, helpTail } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 
 export function verifyCommand(io: Io): Command {
@@ -11,8 +11,7 @@ export function verifyCommand(io: Io): Command {
     .addOption(new Option("--current", "reject such a file; this is the default").conflicts("formerView"))
     .option("--evidence <file>", "if receipts contradict each other, write the evidence to this new file")
     .addHelpText(
-      "after",
-      helpTail({
+      ...helpTail({
         notes:
           "The command needs only the cluster file, and no key. It also reads CLUSTER.views, so that replaced keys cannot sign for a\n" +
           "later time, and takes names from charter.json. It compares the receipts with each other, and names the replicas that signed a\n" +
@@ -33,8 +32,7 @@ export function verifyCommand(io: Io): Command {
       }),
     )
     .action(async (paths: string[], options: { formerView?: true; evidence?: string }, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { verifyFiles } = await import("../receipt/verify-files.ts");
       await verifyFiles(io, { ...options, paths, format, cluster: chooseCluster(globals) });
     });
