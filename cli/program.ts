@@ -12,42 +12,6 @@ import { readVariable } from "../platform/environment.ts";
 import { addSources } from "../platform/stack-sources.ts";
 import { BUILD, versionText } from "../platform/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
-import { auditCommand } from "./commands/audit.ts";
-import { benchCommand } from "./commands/bench.ts";
-import { clientCommand } from "./commands/client.ts";
-import { completionCommand } from "./commands/completion.ts";
-import { devCommand } from "./commands/dev.ts";
-import { etcdCommand } from "./commands/etcd.ts";
-import { deleteCommand, getCommand } from "./commands/get.ts";
-import { compactCommand, countCommand, historyCommand } from "./commands/history.ts";
-import { adminKeyCommand, clientKeyCommand, idCommand } from "./commands/id.ts";
-import { exportCommand, importCommand } from "./commands/import.ts";
-import { initCommand } from "./commands/init.ts";
-import { leaderCommand } from "./commands/leader.ts";
-import { leaseCommand } from "./commands/lease.ts";
-import { listCommand } from "./commands/list.ts";
-import { lockCommand } from "./commands/lock.ts";
-import { mirrorCommand } from "./commands/mirror.ts";
-import { nameCommand } from "./commands/name.ts";
-import { offerCommand } from "./commands/offer.ts";
-import { partyCommand } from "./commands/party.ts";
-import { proposalCommand } from "./commands/proposal.ts";
-import { casCommand, putCommand } from "./commands/put.ts";
-import { rangeCommand } from "./commands/range.ts";
-import { receiptCommand } from "./commands/receipt.ts";
-import { recoverCommand } from "./commands/recover.ts";
-import { restoreCommand } from "./commands/restore.ts";
-import { retentionCommand } from "./commands/retention.ts";
-import { ruleCommand } from "./commands/rule.ts";
-import { signCommand } from "./commands/sign.ts";
-import { snapshotCommand } from "./commands/snapshot.ts";
-import { statusCommand } from "./commands/status.ts";
-import { txnCommand } from "./commands/txn.ts";
-import { uiCommand } from "./commands/ui.ts";
-import { verifyCommand } from "./commands/verify.ts";
-import { viewCommand } from "./commands/view.ts";
-import { watchCommand } from "./commands/watch.ts";
-import { whoamiCommand } from "./commands/whoami.ts";
 import {
   addGlobalOptions,
   chooseCluster,
@@ -58,6 +22,7 @@ import {
 } from "./input/globals.ts";
 import { refuseLostBytes } from "./input/key-arguments.ts";
 import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
+import { type CommandGroups, keyCommands } from "./key-commands.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
 import { withProposals } from "./terminal/party-advice.ts";
@@ -89,57 +54,7 @@ function onlyPrints(command: Command): boolean {
   return LISTINGS.includes(command.name()) && command.parent?.name() !== "proposal" && receipt === undefined;
 }
 
-/** The commands under their headings in `kv --help`, everyday commands first. */
-function commandGroups(io: Io, end: (code: number) => void): Record<string, Command[]> {
-  return {
-    "Read and write keys:": [
-      putCommand(io),
-      getCommand(io, end),
-      deleteCommand(io, end),
-      rangeCommand(io),
-      listCommand(io),
-      countCommand(io),
-      watchCommand(io, end),
-      historyCommand(io, end),
-      casCommand(io, end),
-      txnCommand(io, end),
-      leaseCommand(io),
-      lockCommand(io, end),
-    ],
-    "Run and monitor a cluster:": [
-      devCommand(io),
-      initCommand(io),
-      statusCommand(io, end),
-      uiCommand(io),
-      benchCommand(io),
-    ],
-    "Back up, migrate and compact data:": [
-      snapshotCommand(io),
-      recoverCommand(io),
-      importCommand(io),
-      exportCommand(io),
-      restoreCommand(io),
-      etcdCommand(io),
-      compactCommand(io),
-      retentionCommand(io),
-    ],
-    "Manage clients and access:": [
-      clientCommand(io),
-      whoamiCommand(io),
-      idCommand(io),
-      clientKeyCommand(io),
-      adminKeyCommand(io),
-      nameCommand(io),
-    ],
-    "Change the cluster:": [viewCommand(io), leaderCommand(io), proposalCommand(io), signCommand(io)],
-    "Share a cluster among parties:": [partyCommand(io), ruleCommand(io), offerCommand(io)],
-    "Prove and audit:": [receiptCommand(io), verifyCommand(io), mirrorCommand(io), auditCommand(io, end)],
-    "Help and shell completion:": [completionCommand(io)],
-  };
-}
-
-/** A command that has printed its output calls `end` to set a nonzero exit code. */
-export function buildProgram(streams: Io, end: (code: number) => void): Command {
+export function buildProgram(streams: Io, end: (code: number) => void, more?: CommandGroups): Command {
   let verbatim = false;
   let escapesJson = false;
   let stdout = streams.stdout;
@@ -181,7 +96,7 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
     escapesJson = isJson && program.opts().utf8 !== true;
     streams.endWithStdout?.(onlyPrints(command));
   });
-  for (const [heading, commands] of Object.entries(commandGroups(io, end))) {
+  for (const [heading, commands] of Object.entries({ ...keyCommands(io, end), ...more?.(io, end) })) {
     program.commandsGroup(heading);
     for (const command of commands) {
       for (const each of [command, ...command.commands]) each.copyInheritedSettings(program);
@@ -198,9 +113,12 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
 /** Returns the exit code. `argv` excludes the interpreter and script. */
 export async function run(argv: readonly string[], io: Io): Promise<number> {
   let exitCode: number = EXIT.OK;
-  const program = buildProgram(io, (code) => {
+  const end = (code: number): void => {
     exitCode = code;
-  });
+  };
+  let program = buildProgram(io, end);
+  if (verbIn(program, argv) === null || argv.some((word) => word === "--help" || word === "-h"))
+    program = buildProgram(io, end, (await import("./other-commands.ts")).otherCommands);
   try {
     await program.parseAsync(argv, { from: "user" });
     return exitCode;

@@ -5,9 +5,7 @@
 
 import { newestFile } from "../../client/files/known-cluster.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
-import { LEVEL_ALARM } from "../../protocol/status.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
-import { alarmLines } from "./status-text.ts";
 
 const ANSWER_MS_MAX = 1_000;
 const ASKED_AFTER: ReadonlySet<ErrorCode> = new Set([
@@ -24,6 +22,8 @@ export async function alarmsBehind(error: unknown, globals: Globals): Promise<re
   if (!(error instanceof QuorateError && (ASKED_AFTER.has(error.code) || REFUSALS.has(error.code)))) return [];
   try {
     const { askReplicas } = await import("../../admin/members/replica-status.ts");
+    const { LEVEL_ALARM } = await import("../../protocol/status.ts");
+    const { alarmLines } = await import("./status-text.ts");
     const { askerFor } = await import("./asker.ts");
     const cluster = chooseCluster(globals);
     const { editedLines } = await import("./edited-file.ts");

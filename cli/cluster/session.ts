@@ -1,6 +1,7 @@
 /** A command's connection to the cluster. */
 
 import { type Asker, type Network, realTransport } from "../../admin/members/network.ts";
+import { bytes } from "../../client/base/codecs.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { viewStoreOf } from "../../client/files/known-cluster.ts";
 import { chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
@@ -29,7 +30,7 @@ export async function openKv(globals: Globals, io: Io, options: SessionOptions =
   const cluster = chooseCluster(globals);
   const identity = chooseIdentity(globals, cluster);
   // Loaded on demand, so that commands without a connection start faster.
-  const { bytes, connect } = await import("../../client/index.ts");
+  const { connect } = await import("../../client/connect.ts");
   const kv = await connect({
     cluster: cluster.file,
     identity,

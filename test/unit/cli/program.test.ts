@@ -3,6 +3,7 @@
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { CommanderError } from "commander";
 import { describe, expect, test } from "vitest";
+import { otherCommands } from "../../../cli/other-commands.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import { endingOf } from "../../../cli/terminal/exit.ts";
 import { ASK_OUTCOME, UnknownOutcomeError } from "../../../client/base/errors.ts";
@@ -195,7 +196,7 @@ describe("a kv usage error (exit code 2)", () => {
 });
 
 describe("kv help", () => {
-  const all = buildProgram(testIo(), () => {});
+  const all = buildProgram(testIo(), () => {}, otherCommands);
   const verbs = all.commands.map((command) => command.name());
   const paths = all.commands.flatMap((verb) => [
     [verb.name()],
@@ -213,7 +214,7 @@ describe("kv help", () => {
 
   async function helpOf(path: readonly string[]): Promise<string> {
     const io = testIo();
-    const program = buildProgram(io, () => {});
+    const program = buildProgram(io, () => {}, otherCommands);
     await expect(program.parseAsync([...path, "--help"], { from: "user" })).rejects.toBeInstanceOf(CommanderError);
     return io.out();
   }
@@ -228,7 +229,7 @@ describe("kv help", () => {
           const words = (part.split(" > ")[0] ?? "").trim().replace("$id", id).split(" ");
           if (words.shift() !== "kv") continue;
           // Parse only: the actions are replaced.
-          const program = buildProgram(testIo(), () => {});
+          const program = buildProgram(testIo(), () => {}, otherCommands);
           const seen: string[] = [];
           for (const verb of program.commands) {
             for (const command of [verb, ...verb.commands]) command.action(() => void seen.push(verb.name()));

@@ -6,6 +6,7 @@
 import { type Command, Help as Formatter, type Option } from "commander";
 import { expect, test } from "vitest";
 import { wrapMarkdown } from "../../../build/wrap/prose.ts";
+import { otherCommands } from "../../../cli/other-commands.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import { run } from "../../support/programs.ts";
 import { testIo } from "../cli/streams.ts";
@@ -82,7 +83,7 @@ function section([name, text, shared = []]: Help): string {
 }
 
 test("docs/reference/cli.md matches the output of `npm run docs`", async () => {
-  const kv = buildProgram(testIo(), () => {});
+  const kv = buildProgram(testIo(), () => {}, otherCommands);
   const shared = sharedOptions(kv);
   const helps = [...helpsOf("kv", kv, shared), await serverHelp()].toSpliced(1, 0, sharedHelp(shared));
   const names = [...kv.commands.map((verb) => `kv ${verb.name()}`), "kv-server"];

@@ -1,3 +1,4 @@
+import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram } from "../../../../cli/program.ts";
 import { compiled, run } from "../../../support/programs.ts";
 import { kv, testIo } from "../../../unit/cli/streams.ts";
@@ -19,7 +20,9 @@ export function sectionOf(text: string, heading: string): string[] {
 
 /** Subcommands list their commands under "Commands"; `kv --help` has a heading for each group. */
 function commandsOf(text: string): string[] {
-  const groups = buildProgram(testIo(), () => {}).commands.map((command) => command.helpGroup().replace(/:$/, ""));
+  const groups = buildProgram(testIo(), () => {}, otherCommands).commands.map((command) =>
+    command.helpGroup().replace(/:$/, ""),
+  );
   const entries = ["Commands", ...new Set(groups)].flatMap((heading) => sectionOf(text, heading));
   return entries.map((entry) => entry.replace(/\s.*/s, ""));
 }

@@ -8,6 +8,7 @@ import { proposalFileText, withApproval } from "../../../../admin/ballots/propos
 import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import type { Network } from "../../../../admin/members/network.ts";
 import { type ProposedChange, stepsOf } from "../../../../admin/route/steps.ts";
+import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
 import { shortId, standingLines } from "../../../../cli/proposal/text.ts";
@@ -67,7 +68,7 @@ test("administrative kv commands accept --propose, --note and --valid-for, excep
     ...command.commands.flatMap((verb) => below(verb, `${path} ${verb.name()}`)),
   ];
   const signing = below(
-    buildProgram(testIo(), () => {}),
+    buildProgram(testIo(), () => {}, otherCommands),
     "kv",
   ).filter(([, flags]) => flags.includes("--admin-key"));
   const lacking = signing.filter(
