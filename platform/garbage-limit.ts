@@ -13,7 +13,7 @@ const GROWTH_BYTES_MAX = 160 * MIB;
 /** The growth is also limited to this fraction of the heap limit. */
 const GROWTH_SHARE = 1 / 4;
 /** The intended time between two full collections. */
-const INTERVAL_MS = 8_000;
+const INTERVAL_MS = 2_000;
 
 /**
  * The V8 of Node.js 24 has a separate limit for buffers: it starts a full collection after each 64 MiB, unless told to

@@ -1,7 +1,7 @@
 /**
  * Saves a snapshot of a running cluster into one file (docs/internals/snapshot-format.md, "Saving"). A save succeeds
- * only after the whole file has passed the checks of `kv snapshot verify`, its chunks as they arrive. Until then, data from fewer than W members
- * can end only one plan.
+ * only after the whole file has passed the checks of `kv snapshot verify`, its chunks as they arrive. Until then, data
+ * from fewer than W members can end only one plan.
  */
 import { rename } from "node:fs/promises";
 import { dirname } from "node:path";

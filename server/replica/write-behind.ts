@@ -14,6 +14,11 @@ import type { ReplicaParts } from "./contract.ts";
 import type { WakeUp } from "./wake-up.ts";
 
 const INTERVAL_US = 400_000;
+/**
+ * Changes that wait long survive minor collections, and keep their buffers until a full one. So many changes are
+ * written sooner. Few are not, because each sync can delay a lone put.
+ */
+const BUSY = { intervalUs: 50_000, bytes: 512 * 1024 };
 /** Execution pauses while more than this many bytes of executed batches are missing from the state store. */
 const UNWRITTEN_BYTES_MAX = 128 * 1024 * 1024;
 /** Heap overhead of an unwritten change. */
@@ -91,7 +96,7 @@ export class WriteBehind {
 
   write(): void {
     if (this.#active || this.#unwrittenBytes === 0) return;
-    const dueUs = this.#lastUs + INTERVAL_US;
+    const dueUs = this.#lastUs + (this.#unwrittenBytes < BUSY.bytes ? INTERVAL_US : BUSY.intervalUs);
     // When the buffer is full, execution is paused, and waiting for the interval would prolong the pause.
     if (this.#parts.clock.nowUs() < dueUs && !this.full) {
       this.#replica.wakeUp.by(dueUs);

@@ -207,3 +207,17 @@ it.each([
   behind.write();
   expect(behind.full).toBe(false);
 });
+
+it.each([
+  ["few changes wait for the whole interval", 10, [1]],
+  ["many changes are written after 50 ms", 600_000, [1, 2]],
+])("%s", async (_, bytes, groups) => {
+  const world = new World();
+  for (const afterUs of [0, 50_000]) {
+    world.us += afterUs;
+    world.execute(bytes);
+    world.behind.write();
+    await settle();
+  }
+  expect(world.state.groups).toEqual(groups);
+});
