@@ -138,12 +138,17 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { revision } = await kv.put("color", "red", { ifAbsent: true });
    * ```
    */
-  async put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
-    checkCall("put", options, arguments[3]);
-    const { commands, scope, expiring } = this.#parts;
-    const put = () => scope.put(key, value, options);
-    if (options.ttl === undefined && !options.keepTtl) return commands.write(options, put, writtenOf);
-    return expiring.put(options, put, writtenOf);
+  put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
+    // Not `async`: a second promise for each put slows a busy client down.
+    try {
+      checkCall("put", options, arguments[3]);
+      const { commands, scope, expiring } = this.#parts;
+      const put = () => scope.put(key, value, options);
+      if (options.ttl === undefined && !options.keepTtl) return commands.write(options, put, writtenOf);
+      return expiring.put(options, put, writtenOf);
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /**
