@@ -43,7 +43,7 @@ export const otherCommands: CommandGroups = (io, end) => ({
     recoverCommand(io),
     importCommand(io),
     exportCommand(io),
-    restoreCommand(io),
+    restoreCommand(io, end),
     etcdCommand(io),
     compactCommand(io),
     retentionCommand(io),

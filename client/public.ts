@@ -22,6 +22,7 @@ export type { ConnectionFault } from "./connections/connection.ts";
 export type { ReplicaState } from "./connections/replicas.ts";
 export type { ViewStore } from "./connections/view-follower.ts";
 export { identityFromKeyFile } from "./files/key-text.ts";
+export { deployedObject } from "./kv/deployed-object.ts";
 export { Kv } from "./kv/kv.ts";
 export { type Comparable, compare, type Operations, op } from "./kv/operations.ts";
 export type * from "./kv/party-types.ts";

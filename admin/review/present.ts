@@ -14,8 +14,8 @@ import {
 } from "../../protocol/governance/rules.ts";
 import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
-import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
-import type { Access, KnownRemoval, PresentRange } from "./access-state.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { type Access, type KnownRemoval, keysIn, type PresentRange } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { ClusterUsage } from "./consequences.ts";
 import type { PresentHistory } from "./effects/history.ts";
@@ -97,13 +97,46 @@ export function rangesAtStake(operations: readonly JointOperation[]): KeyRange[]
   return [...new Map(ranges.map((range) => [idOf(range), range])).values()];
 }
 
+/** The ranges that the conditions of a step compare, other than single keys. */
+export function comparedRangesIn(step: Step): KeyRange[] {
+  const write = jointWriteIn(step);
+  return write?.type === "txn" ? write.conditions.map(rangeOf).filter((range) => !isOneKey(range)) : [];
+}
+
 /**
- * The ids of the ranges in which these conditions protect later changes from being overwritten. Includes those of
+ * Tells in which ranges these conditions protect later changes from being overwritten. Includes those of
  * `listUnchecked`.
  */
-export function guardedBy(conditions: readonly Comparison[], present: Present | null | undefined): Set<string> {
+export function guardedBy(
+  conditions: readonly Comparison[],
+  present: Present | null | undefined,
+): (range: KeyRange) => boolean {
   const guards = conditions.filter((condition) => judgeGuard(condition, present) !== "weak");
-  return new Set(guards.map(rangeOf).map(idOf));
+  const ids = new Set(guards.map(rangeOf).map(idOf));
+  // Only the count notices the deletion of a key inside the range, which a put would undo.
+  const frozen = withCounts(guards, conditions).filter(({ range, count }) => {
+    const found = present?.of(range);
+    return !found || found.more || keysIn(found) === count;
+  });
+  return (range) => ids.has(idOf(range)) || frozen.some((each) => contains(each.range, range));
+}
+
+function contains(outer: KeyRange, { from, to }: KeyRange): boolean {
+  return outer.from <= from && (outer.to === null || (to !== null && to <= outer.to));
+}
+
+/** The ranges in which `guards` forbid later writes, and `conditions` require a number of keys. */
+function withCounts(
+  guards: readonly Comparison[],
+  conditions: readonly Comparison[],
+): { range: KeyRange; count: number }[] {
+  const isCap = ({ target, relation }: Comparison): boolean =>
+    TARGETS[target] === "modRevision" && RELATIONS[relation] === "<";
+  const capped = new Set(guards.filter(isCap).map(rangeOf).map(idOf));
+  return conditions
+    .filter(({ target, relation }) => target === KEY_COUNT_TARGET && RELATIONS[relation] === "=")
+    .map((condition) => ({ range: rangeOf(condition), count: condition.number }))
+    .filter(({ range }) => capped.has(idOf(range)));
 }
 
 /** The ranges that `present` lacks, so that their comparisons cannot be judged. */
@@ -113,7 +146,8 @@ export function listUnchecked(
 ): KeyRange[] {
   const unchecked = conditions.filter((condition) => judgeGuard(condition, present) === "unchecked");
   const ids = new Set(unchecked.map(rangeOf).map(idOf));
-  return rangesIn(operations).filter((range) => ids.delete(idOf(range)));
+  const frozen = withCounts(unchecked, conditions).map(({ range }) => range);
+  return [...rangesIn(operations), ...frozen].filter((range) => ids.delete(idOf(range)));
 }
 
 /** The ranges that were written or deleted after the revision that a condition requires. */
@@ -121,13 +155,16 @@ export function listOutdated(
   conditions: readonly Comparison[],
   present: Pick<Present, "of"> | null | undefined,
 ): KeyRange[] {
+  const counts = new Map(withCounts(conditions, conditions).map(({ range, count }) => [idOf(range), count]));
   return conditions.flatMap((condition) => {
     const [range, relation] = [rangeOf(condition), RELATIONS[condition.relation]];
     const found = present?.of(range);
     if (!found || TARGETS[condition.target] !== "modRevision" || isInertPolicyKey(range, found)) return [];
     const highest = relation === "=" ? condition.number : relation === "<" ? condition.number - 1 : Infinity;
     const isGone = relation === "=" && highest > 0 && isOneKey(range) && found.modRevision === 0 && !found.more;
-    return found.modRevision > highest || isGone ? [range] : [];
+    const isExact = !found.more && found.changingKeys === undefined;
+    const hasShrunk = isExact && keysIn(found) < (counts.get(idOf(range)) ?? 0);
+    return found.modRevision > highest || isGone || hasShrunk ? [range] : [];
   });
 }
 

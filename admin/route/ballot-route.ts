@@ -1,5 +1,6 @@
 /** The part of the route on which signatures travel as ballots that the replicas keep (protocol section 11). */
 
+import type { Proposal } from "../../protocol/governance/proposal.ts";
 import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
 import { hex } from "../../protocol/base/bytes.ts";
@@ -17,6 +18,8 @@ import type { ChangeSource, Route, SignOptions, SurveyedDraft } from "./route.ts
 
 export interface BallotOptions extends SignOptions {
   readonly timeoutMs: number;
+  /** Propose nothing if the voters have approved an open proposal with the same steps. */
+  readonly reuses?: boolean | undefined;
   /** Called when the proposal has enough approvals, before its steps are sent. */
   readonly onApproved?: ((info: ProposalInfo) => void) | undefined;
 }
@@ -35,7 +38,15 @@ export async function findProposal(
 export async function propose(route: Route, change: ChangeSource, options: BallotOptions): Promise<ProposalInfo> {
   requireSeats(route);
   const decides = route.voters.length >= route.view.administratorThreshold;
-  return await approveDraft(route, await route.build(change, options), options, { decides, own: [] });
+  const draft = await route.build(change, options);
+  const { survey } = draft;
+  const textOf = ({ steps }: Proposal): string => steps.map(({ type, body }) => type + hex(body)).join();
+  const isOwn = (tally: Tally): boolean => route.voters.every((key) => approvalBy(tally.approvals, key));
+  for (const tally of options.reuses && survey ? survey.tallies.filter(isOwn) : []) {
+    if (survey && textOf(tally.proposal) === textOf(draft.proposal) && isOpen(survey.stateOf(tally)))
+      return await post(route, hex(tally.id), [], options, { seen: survey });
+  }
+  return await approveDraft(route, draft, options, { decides, own: [] });
 }
 
 export async function approve(route: Route, id: string, options: BallotOptions): Promise<ProposalInfo> {

@@ -56,7 +56,7 @@ async function connectedReplicas(kv: BytesKv): Promise<number> {
 }
 
 /** Undefined below level 2, where the store has neither history nor leases. */
-async function newestRevision(kv: BytesKv, options: Selection): Promise<bigint | undefined> {
+export async function newestRevision(kv: BytesKv, options: Selection): Promise<bigint | undefined> {
   const first = { ...options, limit: 1, keysOnly: true } as const;
   let { revision } = await kv.page(first);
   // Local reads take turns among the replicas, and a survivor that lags would drop acknowledged writes from a rescue.

@@ -5,11 +5,11 @@ import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { hasCode } from "../../protocol/base/errors.ts";
-import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
+import { entriesWithLeases, newestRevision } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { ConfigExport } from "../import/config-export.ts";
-import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
+import { CONFIG_FORMATS, type ConfigFormat, formatOfFile } from "../import/config-formats.ts";
 import { LeaseGuard } from "../import/config-leases.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
@@ -36,11 +36,11 @@ const IMPORT_TIMEOUT_MS = 15_000;
 interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlags {
   readonly fromEtcd?: readonly string[];
   readonly prefix?: string;
-  readonly format?: ConfigFormat;
+  readonly format?: ConfigFormat | undefined;
   readonly formerView?: true;
 }
 
-interface ExportOptions extends RangeBounds, Omit<ConfigExport, "format" | "prefix" | "cluster"> {
+interface ExportOptions extends RangeBounds, Omit<ConfigExport, "format" | "prefix" | "cluster" | "above"> {
   readonly consistency: Consistency;
   readonly revision?: bigint;
   readonly marks: boolean;
@@ -78,7 +78,7 @@ export function importCommand(io: Io): Command {
       (list, earlier: readonly string[] = []) => [...earlier, ...(list.match(/[^,\s]+/g) ?? [list])],
     )
     .addOption(
-      new Option("--format <format>", "read a configuration file: a plain object or a .env file")
+      new Option("--format <format>", "read a configuration file: a plain object or a .env file; .yaml, .yml and .env imply it")
         .choices(CONFIG_FORMATS)
         .conflicts("fromEtcd"),
     )
@@ -125,7 +125,8 @@ export function importCommand(io: Io): Command {
           "An invalid line, or an export that lacks lines, gives exit code 2. A file is checked before anything is written; from stdin or a\n" +
           "pipe, the earlier records remain written. --timeout limits each put (default: 15s).\n" +
           "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written; a list, a null or an\n" +
-          "empty object is stored as JSON text. The whole file is checked before anything is written. Keys of locks are left alone. So are\n" +
+          "empty object is stored as JSON text. The key .kv-types under the prefix keeps the types.\n" +
+          "The whole file is checked before anything is written. Keys of locks are left alone. So are\n" +
           "keys with a lease, unless you give --ttl or --keep-ttl; a different value for one is refused (exit code 2).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
@@ -136,14 +137,16 @@ export function importCommand(io: Io): Command {
           '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if --allow-incomplete was needed',
         examples: [
           "kv import users.jsonl",
-          "kv import settings.yaml --format yaml --prefix config/",
+          "kv import settings.yaml --prefix config/",
           "kv export --cluster old/cluster.json | kv import - --cluster new/cluster.json",
         ],
       }),
     )
-    .action(async (file: string | undefined, options: ImportOptions, command: Command) => {
+    .action(async (file: string | undefined, given: ImportOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
+      const options = { format: formatOfFile(file), ...given };
       const { fromEtcd } = options;
+      if (options.format && options.leasedOnly) throw usageError("--leased-only cannot be used with a configuration");
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
       if (options.prefix === "") throw usageError("--prefix is empty; is a variable not set? For no prefix, omit it");
       const leasedKeys = leasedKeysOf(options);
@@ -234,6 +237,7 @@ async function fileCopy(
         allowEmptyValues: options.allowEmptyValues,
         keepsLeased: keepsLeased(options),
         checkSettings: guard?.check,
+        storeTypes: async (...file) => (await import("../import/config-types.ts")).mergeTypes(kv, ...file),
       },
       (groups) =>
         importRecords(
@@ -341,9 +345,9 @@ export function exportCommand(io: Io): Command {
           'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-ttl TIME or --leased-keys permanent.\n' +
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
           "recognizes a file that is cut short or covers another prefix. An export without keys is one line of the type mark.\n" +
-          "--format writes one flat object of strings, or a .env file, with the prefix removed from the keys. If a key or value does not\n" +
-          "fit the format, nothing is written. --nested splits the names at each /, and turns the JSON text that kv import stores back\n" +
-          "into lists, null and empty objects; other values are strings. It refuses a key a together with a key a/b.\n" +
+          "--format writes one flat object, or a .env file, with the prefix removed from the keys. If a key or value does not fit the\n" +
+          "format, nothing is written. A deployed file keeps its types; other keys are strings. --nested rebuilds the levels of names.\n" +
+          "It refuses a key a together with a key a/b.\n" +
           "--format env refuses lines that a shell, Docker or python-dotenv would execute or misread. Never source what others can write.\n" +
           "With --format, keys of locks are always left out, and the exit code is 1 if there are no settings.",
         examples: [
@@ -365,10 +369,15 @@ export function exportCommand(io: Io): Command {
       const range = rangeOf(options);
       const prefix = "prefix" in range ? range.prefix : EMPTY;
       const write = async (kv: BytesKv): Promise<void> => {
-        const records = entriesWithLeases(kv, { ...range, consistency, revision });
+        const reading = { consistency, revision };
+        // The types above the prefix must be of the same revision.
+        if (format) reading.revision ??= (await newestRevision(kv, { ...range, consistency })) || undefined;
+        const records = entriesWithLeases(kv, { ...range, ...reading });
         if (format) {
           const { writeConfig } = await import("../import/config-export.ts");
-          await writeConfig(io, records, { ...options, format, prefix, cluster: kv.view.cluster });
+          const { readTypesAbove } = await import("../import/config-types.ts");
+          const above = await readTypesAbove(kv, prefix, reading);
+          await writeConfig(io, records, { ...options, format, prefix, above, cluster: kv.view.cluster });
         } else if (options.marks) await writeLines(io, markedLines(records, prefix), (line) => line);
         else await writeLines(io, records, recordLine);
       };

@@ -2,49 +2,32 @@
  * `kv restore`: returns the keys with a prefix to an earlier state, or to that of a configuration file, after a
  * preview.
  */
+import type { RestoreOptions } from "../restore/restoring.ts";
+import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
+import type { JointChange } from "../../admin/route/joint-steps.ts";
 import { Command, Option } from "commander";
-import { bytesField, latin1, textOf } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
-import { isPolicyKey } from "../../protocol/governance/rules.ts";
-import { type BytesKv, withKv } from "../cluster/session.ts";
-import { INERT_POLICY } from "../import/arrival.ts";
-import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
+import { textOf } from "../../protocol/base/bytes.ts";
+import { withKv } from "../cluster/session.ts";
+import { CONFIG_FORMATS, formatOfFile } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
-import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
+import { argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
-import type { Change, Plan } from "../restore/changes.ts";
-import type { Consent, Earlier } from "../restore/earlier.ts";
-import { ask } from "../terminal/ask.ts";
-import { usageError } from "../terminal/exit.ts";
-import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
+import type { Earlier } from "../restore/earlier.ts";
+import { EXIT, usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { formerViewOption } from "./import.ts";
-import { writeLines } from "./range.ts";
 
-interface RestoreOptions extends ArgumentForm, Consent {
-  readonly formerView?: true;
-  readonly prefix?: string;
-  readonly revision?: bigint;
-  readonly format?: ConfigFormat;
-  readonly keepNew?: true;
-  readonly skipForbidden?: true;
-  readonly dryRun?: true;
-  readonly yes?: true;
-}
-
-type JudgedPlan = Plan & { readonly forbidden: number };
-type Counts = Record<Change["type"] | "unchanged" | "leased", number> & { readonly forbidden?: number };
-
-export function restoreCommand(io: Io): Command {
-  return new Command("restore")
-    .description("return the keys with a prefix to their state in a backup or at an earlier revision")
-    .argument("[file]", "an export, a snapshot of this cluster, or another file that kv import reads; - for stdin")
+export function restoreCommand(io: Io, end: (code: number) => void): Command {
+  const restoring = new Command("restore")
+    .description("deploy a configuration file to a prefix, or return the prefix to a backup or an earlier revision")
+    .argument("[file]", "a configuration, an export, a snapshot of this cluster, or another file that kv import reads; - for stdin")
     .addOption(bytesOption("--prefix <prefix>", "the keys to restore (required)"))
     .option("--revision <revision>", "restore from this revision instead of a file", parseRevision)
     .addOption(
-      new Option("--format <format>", "make the prefix equal to a configuration file, read as by kv import")
+      new Option("--format <format>", "make the prefix equal to a configuration file, read as by kv import; .yaml, .yml and .env imply it")
         .choices(CONFIG_FORMATS)
         .conflicts("revision"),
     )
@@ -58,16 +41,24 @@ export function restoreCommand(io: Io): Command {
     .option("--allow-incomplete", "accept a file that shows that it is incomplete; implies --keep-new")
     .addOption(formerViewOption())
     .option("--skip-forbidden", "leave the keys alone that rights or rules do not let this client change")
+    .option("--allow-steps", "deploy a configuration that exceeds one transaction in several, which are not atomic")
     .option("--dry-run", "only print the changes")
+    .option("--exit-code", "with --dry-run, exit with 1 if there are changes; needs only the right to read")
+    .option("--keys-only", "show no values in the preview")
     .option("--yes", "do not ask for confirmation")
-    .addOption(base64Option())
+    .addOption(base64Option());
+  return withJointOptions(restoring, { compares: false })
     .addHelpText(
       ...helpTail({
         notes:
-          "The command prints each change (create, change or delete) and asks for confirmation. The changes are new writes of this\n" +
-          "client. If its rights, a rule or its quota forbid one, the command names the key, changes nothing and exits with code 4.\n" +
-          "Up to 128 changes and 512 KiB are made at one revision; more take several transactions, with deletions last unless the quota\n" +
-          "needs their space. If a key changes after the preview, the command stops with exit code 4 and can be run again.\n" +
+          "The command prints each change (create, change or delete) and asks for confirmation. With --dry-run or the question, it also\n" +
+          "shows the old and new values on stderr. The changes are new writes of this client. If its rights, a rule or its quota forbid\n" +
+          "one, the command names the key, changes nothing and exits with code 4.\n" +
+          "A configuration is deployed in one transaction. If a key under the prefix that has no lease changes after the preview, nothing\n" +
+          "is changed (exit code 4). The key .kv-types under the prefix keeps the types of the settings.\n" +
+          "--propose makes the changes as one joint write. It proposes nothing without changes, or if your proposal for them is pending.\n" +
+          "Other restores make up to 128 changes and 512 KiB at one revision, with deletions last unless the quota needs their space.\n" +
+          "If one of their keys changes after the preview, the command stops with exit code 4 and can be run again.\n" +
           "It refuses an export or dump that lacks lines, covers less than the prefix or mixes states (exit code 2). To delete by a file\n" +
           "without the marks of kv export, or by a configuration whose last line is unfinished, it needs --delete-missing.\n" +
           "So does a revision at which the prefix had no keys. With --format, it refuses a file without settings, one that would replace\n" +
@@ -80,11 +71,17 @@ export function restoreCommand(io: Io): Command {
         examples: [
           "kv restore --prefix shop/ --revision 12 --dry-run",
           "kv restore backup.qsnap --prefix shop/",
-          "kv restore settings.yaml --format yaml --prefix config/ --yes",
+          "kv restore settings.yaml --prefix config/ --yes",
+          "kv restore settings.yaml --prefix config/ --propose",
         ],
       }),
     )
-    .action(async (file: string | undefined, options: RestoreOptions, command: Command) => {
+    .action(async (file: string | undefined, given: RestoreOptions, command: Command) => {
+      const options = { format: formatOfFile(file), ...given };
+      if (options.exitCode && !options.dryRun) throw usageError("--exit-code needs --dry-run");
+      if (proposes(options) && (options.skipForbidden ?? options.allowSteps))
+        throw usageError("--skip-forbidden and --allow-steps cannot be used with --propose");
+      const { keepsNew, restore } = await import("../restore/restoring.ts");
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const prefix = argumentIn(options.prefix ?? "", options, "--prefix");
       if (prefix.length === 0)
@@ -120,78 +117,10 @@ export function restoreCommand(io: Io): Command {
           const todo = !saved && count > 0 ? "; if you mean that, add --delete-missing" : "";
           throw usageError(`${lack}${what}${loss}; nothing was changed${todo}`);
         }
-        await restore(kv, { io, format, prefix, earlier, options });
+        const propose = (change: JointChange): Promise<void> => submitJoint(io, command, change, { reuses: true });
+        const changes = await restore(kv, { io, format, prefix, earlier, options, propose });
+        if (options.exitCode && changes > 0) end(EXIT.NOT_FOUND);
       });
     });
 }
 
-function keepsNew({ keepNew, allowIncomplete }: RestoreOptions): boolean {
-  return keepNew ?? allowIncomplete ?? false;
-}
-
-async function restore(
-  kv: BytesKv,
-  given: { io: Io; format: Format; prefix: Uint8Array; earlier: Earlier; options: RestoreOptions },
-): Promise<void> {
-  const { io, format, prefix, earlier, options } = given;
-  const { makeChanges, planOf } = await import("../restore/changes.ts");
-  const { judgeSource } = await import("../restore/earlier.ts");
-  const { orderedSteps } = await import("../restore/order.ts");
-  const { standingOf } = await import("../restore/standing.ts");
-  const note = (text: string): void => writeErr(io, `kv: ${text}\n`);
-
-  const wanted = await planOf(kv, prefix, earlier.values, {
-    keepsNew: keepsNew(options),
-    isConfiguration: earlier.isConfiguration,
-  });
-  const { doubtful, space, party, isOwned, ...standing } = await standingOf(kv, wanted.changes);
-  const forbidden = new Map([...standing.forbidden, ...(options.skipForbidden ? doubtful : [])]);
-  const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;
-  const plan = { ...wanted, changes, forbidden: forbidden.size };
-  judgeSource(earlier, plan, options);
-  const warnings = earlier.lack === null ? [] : [earlier.lack];
-  if (changes.some(({ key, value }) => value && isPolicyKey(latin1(key)))) warnings.push(`restored ${INERT_POLICY}`);
-  await writeLines(io, changes, ({ type, key }) =>
-    format === "json" ? JSON.stringify({ type, ...bytesField("key", key) }) : `${type}\t${printable(key)}`,
-  );
-  for (const [{ type, key }, why] of forbidden) note(`cannot ${type} ${printable(key)}: ${why}`);
-  if (forbidden.size > 0 && !options.skipForbidden) {
-    const what = `rights or rules forbid ${forbidden.size} of the ${changes.length} changes, so nothing was changed`;
-    throw new QuorateError(
-      "NOT_PERMITTED",
-      forbidden.size < changes.length ? `${what}; add --skip-forbidden to make the others` : what,
-    );
-  }
-  for (const [{ type, key }, why] of options.skipForbidden ? [] : doubtful)
-    warnings.push(
-      `the restore may be refused, because it must ${type} ${printable(key)}: ${why}; --skip-forbidden leaves it alone`,
-    );
-  const steps = orderedSteps(changes, space, doubtful);
-  if (steps.length > 1) {
-    note(`the changes take ${steps.length} transactions, so readers can see the states between them`);
-    if (options.revision !== undefined)
-      note(`a second run needs revision ${options.revision} to be still in the history; kv export --revision saves it`);
-  }
-  const taken = changes.filter(({ type, key }) => type === "create" && isOwned(key)).length;
-  if (taken > 0) warnings.push(`${party} will own ${taken} of the created keys, whoever owned them before`);
-  for (const warning of warnings) note(`warning: ${warning}`);
-
-  const restored = !options.dryRun;
-  if (restored && !options.yes && changes.length > 0) await ask(io, [countsText(plan)]);
-  if (restored) await makeChanges(kv, steps, (why) => note(`waiting: ${why}`));
-  const incomplete = earlier.lack === null ? {} : { incomplete: true };
-  const summary = JSON.stringify({ type: "summary", ...countsOf(plan), restored, ...incomplete });
-  await writeOut(io, `${format === "json" ? summary : `${restored ? "restored" : "dry run"}: ${countsText(plan)}`}\n`);
-}
-
-function countsOf({ changes, unchanged, leased, forbidden }: JudgedPlan): Counts {
-  const counts = { create: 0, change: 0, delete: 0, unchanged, leased, ...(forbidden > 0 ? { forbidden } : {}) };
-  for (const { type } of changes) counts[type]++;
-  return counts;
-}
-
-function countsText(plan: JudgedPlan): string {
-  const { create, change, delete: remove, unchanged, leased, forbidden } = countsOf(plan);
-  const skipped = `${leased > 0 ? `, skip ${leased} with a lease` : ""}${forbidden ? `, skip ${forbidden} forbidden` : ""}`;
-  return `create ${create}, change ${change}, delete ${remove}, unchanged ${unchanged}${skipped}`;
-}

@@ -5,7 +5,7 @@
 import { parseEnv } from "node:util";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
-import type { Setting } from "./config-formats.ts";
+import type { Setting } from "../../protocol/config/deployed-settings.ts";
 
 const NAME = /^[\w.-]+$/;
 const QUOTE_IT = "write the exact text in single quotes";

@@ -2,16 +2,18 @@
  * `kv export --format`. Guarantees:
  * - All settings are checked before the first is written.
  * - No key of a lock is written, and by default none that expires.
- * - Importing an export under the same prefix gives the same keys and values, unless it is written without quotes.
+ * - Importing an export under the same prefix gives the same settings, unless it is written without quotes.
  */
+import { DeployedSettings, type Exceptions, type Setting } from "../../protocol/config/deployed-settings.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { type Digest, textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { asciiJson, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { formatEnvLine } from "./config-env.ts";
-import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, type Setting, TOO_LARGE } from "./config-formats.ts";
-import { nestedJson, nestedYaml, quotedYaml } from "./config-nested.ts";
+import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, TOO_LARGE } from "./config-formats.ts";
+import { writeJson, writeYaml } from "./config-writers.ts";
 import { checkEnv, type EnvOptions } from "./env-hazards.ts";
 import { isLockKey } from "./lock-keys.ts";
 import { NamedKeys } from "./named-keys.ts";
@@ -21,15 +23,16 @@ export interface ConfigExport extends ConfigOptions, EnvOptions {
   readonly cluster: Digest;
   /** The file cannot say that a key expires. Without a choice, such a key is skipped with a note. */
   readonly leasedKeys?: "skip" | "permanent" | undefined;
+  /** The types of a file that was deployed above the prefix. */
+  readonly above?: Exceptions | null;
   /** Has no effect on `env`. */
   readonly nested?: boolean | undefined;
 }
 
-const WRITERS: Record<ConfigFormat, (settings: readonly Setting[], options: ConfigExport) => string> = {
-  json: (settings, { nested }) =>
-    `${nested ? nestedJson(settings) : JSON.stringify(Object.fromEntries(settings), null, 2)}\n`,
-  yaml: (settings, { nested }) => (nested ? nestedYaml(settings) : quotedYaml(new Map(settings))),
-  env(settings, options) {
+const WRITERS: Record<ConfigFormat, (deployed: DeployedSettings, options: ConfigExport) => string> = {
+  json: (deployed, { nested = false }) => writeJson(deployed, nested),
+  yaml: (deployed, { nested = false }) => writeYaml(deployed, nested),
+  env({ settings }, options) {
     const text = settings.map((setting) => formatEnvLine(setting, options.quotes ?? true)).join("");
     checkEnv(settings, options.prefix, options);
     return text;
@@ -55,23 +58,25 @@ export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, opti
     }
     if (leased.count > 0 && leasedKeys === undefined)
       writeErr(io, `kv: skipped ${leased} with a lease or TTL; --leased-keys permanent exports such keys too\n`);
-    if (settings.length === 0) {
+    const deployed = new DeployedSettings(settings, options.above);
+    if (deployed.settings.length === 0) {
       const where = prefix.length === 0 ? "in the cluster" : `under ${printable(prefix)}; check --prefix`;
       throw new CommandExit(EXIT.NOT_FOUND, `not found: there are no settings ${where}`);
     }
-    const text = WRITERS[format](settings, options);
+    const text = WRITERS[format](deployed, options);
     // With its quotes and escapes, the file must still be small enough to import.
     if (utf8(io.escapesJson?.() ? asciiJson(text) : text).length > CONFIG_BYTES_MAX) throw new LineError(TOO_LARGE);
     if (format === "yaml") checkYamlSize(text);
     await writeOut(io, text);
   } catch (error) {
-    throw error instanceof LineError ? usageError(`${error.message} (nothing was exported)`) : error;
+    if (!(error instanceof LineError || hasCode(error, "DECODE_FAILED"))) throw error;
+    throw usageError(`${error.message} (nothing was exported)`);
   }
 }
 
 function decodeSetting({ key, value }: KeyValue, prefix: Uint8Array): Setting {
   const [name, text] = [textOf(key.subarray(prefix.length)), textOf(value)];
-  if (name === "")
+  if (name === "" && value.length > 0)
     throw new LineError(`the key ${printable(key)} has no name after the prefix; use a shorter --prefix`);
   if (name === null || text === null)
     throw new LineError(`the key ${printable(key)} or its value is not UTF-8 text; export it without --format`);

@@ -1,4 +1,6 @@
 /** Reads the file of `kv import --format` and `kv restore --format`, and checks all settings before any is written. */
+import type { Value } from "./config-values.ts";
+import { exceptionsText, type Setting, TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
 import { Readable } from "node:stream";
 import { concat, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
@@ -14,10 +16,9 @@ import {
   type ConfigFormat,
   type ConfigOptions,
   guessFormat,
-  type Setting,
   TOO_LARGE,
 } from "./config-formats.ts";
-import { parseJsonValue, settingsOf } from "./config-object.ts";
+import { type FileTypes, parseJsonValue, settingsOf } from "./config-object.ts";
 import { openFile, peeked } from "./files.ts";
 import type { RecordGroup } from "./records.ts";
 import type { Source } from "./sources.ts";
@@ -28,6 +29,7 @@ const GROUP_RECORDS = 1_000;
 export interface Config {
   /** Values by name. They are encoded only when they are used, because records take five times the memory. */
   readonly settings: ReadonlyMap<string, string>;
+  readonly types: FileTypes;
   /** For stderr. */
   readonly notes: readonly string[];
   /** False if the last line may be cut short. */
@@ -36,10 +38,10 @@ export interface Config {
   readonly openKey: Uint8Array | null;
 }
 
-const PARSERS: Record<ConfigFormat, (text: string, note: (text: string) => void) => Iterable<Setting>> = {
-  json: (text, note) => settingsOf(parseJsonValue(text), note),
-  yaml: (text, note) => settingsOf(parseYamlValue(text), note),
-  env: parseEnvSettings,
+const PARSERS: Record<ConfigFormat, (text: string) => Value> = {
+  json: parseJsonValue,
+  yaml: parseYamlValue,
+  env: (text) => Array.from(parseEnvSettings(text), ([name, value]) => ({ name, value })),
 };
 
 /** Like `openSource`, it leaves stdin unread until the source is called. @throws CommandExit (usage) */
@@ -48,8 +50,8 @@ export async function openConfig(io: Io, file: string, options: ConfigOptions): 
     throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
   };
   const early = isStdin(file) ? null : await readConfig(io, file, options).catch(refuse);
-  return async ({ note, omit, mayHaveValue, checkSettings }, use) => {
-    const { settings, notes, openKey } = early ?? (await readConfig(io, file, options).catch(refuse));
+  return async ({ note, omit, mayHaveValue, checkSettings, storeTypes }, use) => {
+    const { settings, types, notes, openKey } = early ?? (await readConfig(io, file, options).catch(refuse));
     try {
       if (settings.size === 0) omit("the input has no settings");
     } catch (error) {
@@ -58,6 +60,7 @@ export async function openConfig(io: Io, file: string, options: ConfigOptions): 
     if (openKey && (await mayHaveValue?.(openKey))) refuse(new LineError(emptiedText(openKey)));
     const leftOut = await checkSettings?.(groupsOf(settings, options.prefix)).catch(refuse);
     for (const text of notes) note(text);
+    await storeTypes?.(options.prefix, types);
     return await use(groupsOf(settings, options.prefix, leftOut));
   };
 }
@@ -95,16 +98,16 @@ export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions
   const text = exactFileText(bytes);
   if (text === null) throw new LineError(`the file ${NOT_TEXT}`);
   if (isJsonLines(text))
-    throw new LineError("the file has JSON lines, as kv export writes them; use it without --format");
+    throw new LineError("the file has JSON lines, as kv export writes them; use it without --format, and name it .jsonl");
   const settings = new Map<string, string>();
   const notes: string[] = [];
+  const types: FileTypes = { exceptions: new Map(), names: new Map(), isNeeded: false };
   let expanded = 0;
   let emptyLast: Uint8Array | null = null;
-  for (const [name, value] of PARSERS[format](text, (note) => notes.push(note))) {
+  for (const [name, value] of settingsOf(PARSERS[format](text), types)) {
     if (name === "") throw new LineError("a setting has an empty name");
     expanded += name.length + value.length;
     if (expanded > CONFIG_BYTES_MAX) throw new LineError(`with its full names and expanded aliases, ${TOO_LARGE}`);
-    if (settings.has(name)) throw new LineError(`${quoted(name)} appears twice; remove one`);
     const { key } = encodeSetting([name, value], prefix);
     if (settings.size === 0 && /[a-z\d]$/i.test(textOf(prefix) ?? ""))
       notes.push(`warning: --prefix does not end in a separator such as /, so the first key is ${printable(key)}`);
@@ -113,10 +116,11 @@ export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions
   }
   if (settings.has("header/revision") && settings.has("kvs") && /"kvs"\s*:\s*\[\s*\{\s*"key"/.test(text))
     throw new LineError("the file is the output of etcdctl; use it without --format");
+  if (types.isNeeded) encodeSetting([TYPES_NAME, exceptionsText(types.exceptions)], prefix);
   // JSON that is cut short does not parse.
   const isFinished = format === "json" || text.endsWith("\n");
   const lastLine = text.slice(text.lastIndexOf("\n") + 1).trimEnd();
-  return { settings, notes, isFinished, openKey: /^[^#]*[=:]$/.test(lastLine) ? emptyLast : null };
+  return { settings, types, notes, isFinished, openKey: /^[^#]*[=:]$/.test(lastLine) ? emptyLast : null };
 }
 
 /** An export of one key is also a valid object, but has a mark. */

@@ -3,9 +3,6 @@
 export const CONFIG_FORMATS = ["json", "yaml", "env"] as const;
 export type ConfigFormat = (typeof CONFIG_FORMATS)[number];
 
-/** `name` is the key without the prefix. */
-export type Setting = readonly [name: string, value: string];
-
 export interface ConfigOptions {
   readonly format: ConfigFormat;
   readonly prefix: Uint8Array;
@@ -15,9 +12,10 @@ export interface ConfigOptions {
 export const CONFIG_BYTES_MAX = 4 * 1024 * 1024;
 export const TOO_LARGE = `the configuration exceeds ${CONFIG_BYTES_MAX / 2 ** 20} MiB; use JSON lines, without --format`;
 
-/** Lists and objects inside of the outermost object. */
-export const DEPTH_MAX = 100;
-export const TOO_DEEP = `the configuration is nested more than ${DEPTH_MAX} levels deep`;
+/** JSON is never implied, because exports are JSON too. */
+export function formatOfFile(file: string | undefined): ConfigFormat | undefined {
+  return /\.ya?ml$/i.test(file ?? "") ? "yaml" : /\.env$/i.test(file ?? "") ? "env" : undefined;
+}
 
 const DESCRIPTIONS: Record<ConfigFormat, string> = { json: "a plain JSON object", yaml: "YAML", env: "a .env file" };
 

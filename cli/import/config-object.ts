@@ -1,15 +1,13 @@
 /**
- * Reads the settings of a JSON or YAML object. Nested names are joined with a slash. Lists, null and empty objects
- * become JSON text. No scalar is converted: `1.10`, `007` and `no` stay as written.
+ * Reads the settings of a JSON or YAML object, and what their text cannot say. Nested names are joined with a slash.
+ * Lists, null and empty objects become JSON text. Other scalars stay as written, such as `1.10`, `007` and `no`.
  */
 import { visit } from "jsonc-parser";
-import { utf8 } from "../../protocol/base/bytes.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { jsonFaults, lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
-import { DEPTH_MAX, type Setting, TOO_DEEP } from "./config-formats.ts";
-import { type Entry, jsonText, List, Literal, NULL, type Value } from "./config-values.ts";
-import { NamedKeys } from "./named-keys.ts";
+import { DEPTH_MAX, type Exceptions, isTypesName, looksTyped, type Setting } from "../../protocol/config/deployed-settings.ts";
+import { type Entry, jsonText, List, Literal, NULL, TOO_DEEP, type Value } from "./config-values.ts";
 
 /** `JSON.parse` would round numbers, and reorder names. @throws LineError */
 export function parseJsonValue(text: string): Value {
@@ -46,32 +44,70 @@ export function parseJsonValue(text: string): Value {
   return root.items[0] ?? NULL;
 }
 
-/** `note` is called after the last setting. @throws LineError */
-export function* settingsOf(root: Value, note: (text: string) => void): Generator<Setting> {
+export interface FileTypes {
+  readonly exceptions: Exceptions;
+  /** The last level of each setting and object, by its full name. */
+  readonly names: Map<string, string>;
+  /** Whether the text of the keys alone would mean something else. */
+  isNeeded: boolean;
+}
+
+/** Fills `types` as it goes. @throws LineError */
+export function* settingsOf(root: Value, types: FileTypes): Generator<Setting> {
   // The file has only comments or document markers.
   if ((root instanceof Literal ? root.text : root) === "") return;
   if (!Array.isArray(root)) throw new LineError("the file is not an object of names and values");
-  const [asJson, withSlash] = [new NamedKeys("setting"), new NamedKeys("name")];
 
   function* flatten(entries: readonly Entry[], path: string, depth: number): Generator<Setting> {
     if (depth > DEPTH_MAX) throw new LineError(TOO_DEEP);
-    for (const { name: own, value } of entries) {
-      const name = path + own;
-      // At the top, a slash is how a flat export writes nested names.
-      if (depth > 0 && own.includes("/")) withSlash.add(utf8(own.slice(0, 100)));
-      if (typeof value === "string") yield [name, value];
-      else if (value instanceof Literal && value !== NULL) yield [name, value.text];
-      else if (Array.isArray(value) && value.length > 0) yield* flatten(value, `${name}/`, depth + 1);
-      else {
-        asJson.add(utf8(name.slice(0, 100)));
-        yield [name, storedText(name, value, depth + 1)];
+    for (const entry of entries) {
+      const [name, { value }] = [path + entry.name, entry];
+      if (Array.isArray(value) && value.length > 0) {
+        note(types, name, { ...entry, value: [] });
+        yield* flatten(value, `${name}/`, depth + 1);
+        continue;
       }
+      const text = typeof value === "string" ? value : value instanceof Literal ? value.text : null;
+      // This comes first, because it bounds what aliases expand to.
+      const stored = text ?? storedText(name, value, depth + 1);
+      note(types, name, entry);
+      // Without types, `kv export --nested` takes such text for null, an object or a list.
+      types.isNeeded ||= typeof value !== "string" || (/^[[{n]/.test(value) && looksTyped(value));
+      yield [name, stored];
     }
   }
 
   yield* flatten(root, "", 0);
-  if (asJson.count > 0) note(`lists, null and empty objects are stored as JSON text: ${asJson}`);
-  if (withSlash.count > 0) note(`kv export --nested will take the / in ${withSlash} for a further level`);
+}
+
+function note(types: FileTypes, name: string, entry: Entry): void {
+  const shown = (): string => quoted(name.slice(0, 100));
+  if (isTypesName(name)) throw new LineError(`kv needs the name ${shown()} for the types of settings; rename it`);
+  if (types.names.has(name)) throw new LineError(`${shown()} appears twice; remove one`);
+  types.names.set(name, entry.name);
+  const [unquoted, strings] = [new Set<string>(), new Set<string>()];
+  const collect = (value: Value): void => {
+    if (typeof value === "string") strings.add(value);
+    else if (value instanceof List) value.items.forEach(collect);
+    else if (!(value instanceof Literal)) {
+      for (const each of value) {
+        (each.unquoted ? unquoted : strings).add(each.name);
+        collect(each.value);
+      }
+    } else if (value.keepsSpelling) unquoted.add(value.text);
+  };
+  collect([entry]);
+  if ([...unquoted].some((text) => text !== "" && strings.has(text))) {
+    const why = "a word such as no, or a number, appears with and without quotes, and parsers disagree on the latter";
+    throw new LineError(`in ${shown()}, ${why}; put it in quotes, or write true or false`);
+  }
+  const exception = {
+    ...(typeof entry.value === "string" && looksTyped(entry.value) ? { string: true as const } : {}),
+    ...(entry.name === "" || entry.name.includes("/") ? { name: entry.name } : {}),
+    ...(unquoted.size > 0 ? { unquoted: [...unquoted].sort() } : {}),
+  };
+  if (Object.keys(exception).length > 0) types.exceptions.set(name, exception);
+  types.isNeeded ||= "name" in exception || "unquoted" in exception;
 }
 
 function storedText(name: string, value: Value, depth: number): string {

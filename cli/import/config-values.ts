@@ -1,6 +1,8 @@
 /** The values of a JSON or YAML file, and their JSON text. Scalars keep their spelling, and names their order. */
+import { DEPTH_MAX } from "../../protocol/config/deployed-settings.ts";
 import { LineError } from "../input/jsonl.ts";
-import { DEPTH_MAX, TOO_DEEP } from "./config-formats.ts";
+
+export const TOO_DEEP = `the configuration is nested more than ${DEPTH_MAX} levels deep`;
 
 /** An object is an array of entries, because a `Map` takes twice the memory, and a file can have a million. */
 export type Value = string | Literal | List<Value> | Entry[];
@@ -8,18 +10,21 @@ export type Value = string | Literal | List<Value> | Entry[];
 export interface Entry {
   readonly name: string;
   readonly value: Value;
+  /** Spellings of the name, or inside the value, that parsers of YAML disagree on and that have no quotes. */
+  readonly unquoted?: readonly string[];
 }
 
-/** A scalar that JSON writes without quotes. The empty one is YAML's `name:`, which is null inside of a list. */
+/** A scalar without quotes, other than ordinary text. The empty one is YAML's `name:`. */
 export class Literal {
   readonly text: string;
+  readonly json: string;
+  /** Whether only this spelling, without quotes, gives every parser of YAML the same value again. */
+  readonly keepsSpelling: boolean;
 
-  constructor(text: string) {
+  constructor(text: string, json = text, keepsSpelling = false) {
     this.text = text;
-  }
-
-  get json(): string {
-    return this.text || "null";
+    this.json = json;
+    this.keepsSpelling = keepsSpelling;
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { concat, utf8 } from "../../protocol/base/bytes.ts";
 import { LineError } from "../input/jsonl.ts";
-import type { Setting } from "./config-formats.ts";
+import type { Setting } from "../../protocol/config/deployed-settings.ts";
 import { NamedKeys } from "./named-keys.ts";
 
 const NAMED_MAX = 20;

@@ -3,6 +3,7 @@
  * `consul kv export`.
  */
 
+import type { FileTypes } from "./config-object.ts";
 import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../platform/json-objects.ts";
 import { systemCause } from "../../platform/system-cause.ts";
@@ -53,6 +54,8 @@ export interface FileEvents {
   readonly mayHaveValue?: (key: Uint8Array) => Promise<boolean>;
   /** Gets all settings of a configuration before the first write, and returns the keys to leave out, as latin1. */
   readonly checkSettings?: ((groups: AsyncIterable<RecordGroup>) => Promise<ReadonlySet<string>>) | undefined;
+  /** Called after that check. */
+  readonly storeTypes?: (prefix: Uint8Array, types: FileTypes) => Promise<void>;
 }
 
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;

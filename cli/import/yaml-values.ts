@@ -3,6 +3,7 @@
  * the value of its anchor; the library's own conversion would search the document for each one.
  * No error quotes a value, which may be a secret.
  */
+import { JSON_LITERAL, jsonOfUnquoted } from "../../protocol/config/deployed-settings.ts";
 import {
   isAlias,
   isMap,
@@ -11,14 +12,14 @@ import {
   type ParsedNode,
   parseDocument,
   type Scalar,
+  Schema,
   type YAMLError,
   type YAMLMap,
 } from "yaml";
 import { lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
 import { counted } from "../terminal/text.ts";
-import { TOO_DEEP } from "./config-formats.ts";
-import { type Entry, List, Literal, NULL, type Value } from "./config-values.ts";
+import { type Entry, List, Literal, NULL, TOO_DEEP, type Value } from "./config-values.ts";
 
 /** The library's tree takes hundreds of bytes for each. A setting on its own line has up to eight. */
 const TOKENS_MAX = 1_000_000;
@@ -30,8 +31,10 @@ const OPTIONS = { schema: "failsafe", resolveKnownTags: false, uniqueKeys: false
 
 const STANDARD = "tag:yaml.org,2002:";
 const STORABLE_TAG = /^tag:yaml.org,2002:(str|int|float|bool|null|map|seq|merge)$/;
-const JSON_LITERAL = /^(true|false|-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?)$/;
-const NO_VALUE = new Literal("");
+/** What some version of YAML does not take for a string. */
+const RESOLVED = ["core", "yaml-1.1"].flatMap((schema) => new Schema({ schema }).tags.flatMap(({ test }) => test ?? []));
+const RESOLVED_LENGTH_MAX = 200;
+const NO_VALUE = new Literal("", "null", true);
 /** `color: #ff0000`. A comment that is meant as one has a space after the #. */
 const COMMENT_AS_VALUE = /[ \t]*#+[^\s#]/y;
 /** `border: 1px solid #ccc` and `title: Issue #12`, but not `port: 80 #default`. */
@@ -133,13 +136,13 @@ class ValueReader {
       if (comment.test(this.#text)) this.#doubts.comment.add(range[1]);
       if (source.startsWith("\u00a0") || source.endsWith("\u00a0")) this.#doubts.padding.add(range[0]);
     }
-    const isLiteral = JSON_LITERAL.test(source);
     if (tag === `${STANDARD}null`) return NULL;
-    if (tag) return isLiteral && tag !== `${STANDARD}str` ? new Literal(source) : source;
-    if (type !== "PLAIN") return source;
+    if (tag ? tag === `${STANDARD}str` : type !== "PLAIN") return source;
     if (source === "") return NO_VALUE;
     if (/^(~|null|Null|NULL)$/.test(source)) return NULL;
-    return isLiteral ? new Literal(source) : source;
+    // YAML 1.1 takes `1e3` for a string.
+    if (JSON_LITERAL.test(source)) return new Literal(source, source, /\de/i.test(source));
+    return isResolved(source) ? new Literal(source, jsonOfUnquoted(source), true) : source;
   }
 
   #objectOf(map: YAMLMap.Parsed): Entry[] {
@@ -154,6 +157,7 @@ class ValueReader {
       const value = node ? this.#valueOf(node, "value") : NULL;
       const isMerge = name === "<<" && (key.type === "PLAIN" || key.tag === `${STANDARD}merge`);
       if (isMerge) this.#merge(entries, value, offset);
+      else if (key.type === "PLAIN" && !key.tag && isResolved(name)) entries.set(name, { name, value, unquoted: [name] });
       else entries.set(name, { name, value });
     }
     return [...entries.values()];
@@ -178,6 +182,10 @@ class ValueReader {
   #error(offset: number, why: string): LineError {
     return new LineError(`line ${lineAt(this.#text, offset)}: ${why}`);
   }
+}
+
+function isResolved(source: string): boolean {
+  return source !== "" && source !== "<<" && source.length <= RESOLVED_LENGTH_MAX && RESOLVED.some((test) => test.test(source));
 }
 
 function linesText(text: string, offsets: readonly number[]): string {

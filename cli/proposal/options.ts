@@ -20,6 +20,8 @@ export interface ProposeOptions {
   readonly yes?: true;
   readonly steps?: true;
   readonly signOnly?: string;
+  /** No flag sets this; see `BallotOptions`. */
+  readonly reuses?: boolean;
 }
 
 /** The JSON note in the help of every command that accepts --propose. */

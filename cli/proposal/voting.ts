@@ -73,7 +73,7 @@ export async function proposeChange(command: Command, change: ChangeSource): Pro
     question: "propose and approve this?",
   };
   await governed(command, { keys }, ({ route }) =>
-    vote(command, route, words, (options) => propose(route, change, options)),
+    vote(command, route, words, (options) => propose(route, change, { ...options, reuses: command.options.reuses })),
   );
 }
 

@@ -2,6 +2,8 @@
  * Finds and makes the changes that return a prefix to an earlier state. A key that changes after the preview is never
  * overwritten. The plan follows from the present state alone, so a second run continues where the first has failed.
  */
+import { isTypesName } from "../../protocol/config/deployed-settings.ts";
+import type { Operation } from "../../client/commands/txn-types.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { bytesOf, concat, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -25,6 +27,8 @@ export interface Change {
   readonly value: Uint8Array | null;
   /** The key's version at the preview; null if it is absent. */
   readonly present: { readonly revision: bigint; readonly valueBytes: number; readonly writer: string | null } | null;
+  /** The key's value at the preview, if that shows differences. */
+  readonly before?: Uint8Array | undefined;
 }
 
 /** The changes of one transaction. */
@@ -45,30 +49,39 @@ export interface Plan {
   readonly shared: number;
 }
 
+interface Planning {
+  readonly keepsNew: boolean;
+  readonly isConfiguration?: boolean | undefined;
+  /** Of the present state; by default the newest. */
+  readonly revision?: bigint | undefined;
+  readonly keepsValues?: boolean | undefined;
+}
+
 /** Empties `earlier`. */
 export async function planOf(
   kv: BytesKv,
   prefix: Uint8Array,
   earlier: EarlierValues,
-  { keepsNew, isConfiguration }: { readonly keepsNew: boolean; readonly isConfiguration?: boolean | undefined },
+  { keepsNew, isConfiguration, revision, keepsValues }: Planning,
 ): Promise<Plan> {
   const changes: Change[] = [];
   let [unchanged, leased, shared] = [0, 0, 0];
   const blocked = new NamedKeys();
   const isLock = (key: Uint8Array, lease?: string) => isConfiguration && isLockKey(kv.view.cluster, { key, lease });
-  for await (const { key, value: now, lease, modRevision, writer } of entriesWithLeases(kv, { prefix, stamps: true })) {
+  const entries = revision === 0n ? [] : entriesWithLeases(kv, { prefix, revision, stamps: true });
+  for await (const { key, value: now, lease, modRevision, writer } of entries) {
     const value = earlier.get(latin1(key));
     const isShared = earlier.delete(latin1(key));
     if (isLock(key, lease)) {
       leased++;
       continue;
     }
-    if (isShared) shared++;
+    if (isShared && !isTypesName(latin1(key.subarray(prefix.length)))) shared++;
     if (isConfiguration && lease && value && Buffer.compare(value, now) !== 0) blocked.add(key);
     const present = { revision: modRevision, valueBytes: now.length, writer };
     if (value === null || (lease && (value === undefined || isConfiguration))) leased++;
     else if (value === undefined ? keepsNew : !lease && Buffer.compare(value, now) === 0) unchanged++;
-    else changes.push({ type: value ? "change" : "delete", key, value: value ?? null, present });
+    else changes.push({ type: value ? "change" : "delete", key, value: value ?? null, present, before: keepsValues ? now : undefined });
   }
   for (const [key, value] of earlier) {
     if (value && !isLock(bytesOf(key))) changes.push({ type: "create", key: bytesOf(key), value, present: null });
@@ -77,6 +90,9 @@ export async function planOf(
   earlier.clear();
   return { changes: changes.sort((a, b) => Buffer.compare(a.key, b.key)), unchanged, leased, blocked, shared };
 }
+
+export const operationOf = ({ key, value }: Change): Operation<Uint8Array> =>
+  value ? op.put(key, value) : op.delete(key);
 
 /** Divides the changes into transactions, in their order. */
 export function stepsOf(changes: readonly Change[]): Step[] {
@@ -135,7 +151,7 @@ async function commit(kv: BytesKv, step: Step, onWait: (why: string) => void): P
       const { succeeded } = await kv
         .txn()
         .if(...step.map((change) => compare(change.key).modRevision("=", revisionOf(change))))
-        .do(...step.map(({ key, value }) => (value ? op.put(key, value) : op.delete(key))))
+        .do(...step.map(operationOf))
         .commit();
       if (succeeded) return;
       break;

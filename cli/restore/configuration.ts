@@ -16,7 +16,7 @@ const SETTINGS_MAX = 100_000;
 
 /** @throws CommandExit (usage) */
 export async function earlierConfig(io: Io, file: string, options: ConfigOptions): Promise<Earlier> {
-  const { settings, notes, isFinished, openKey } = await readConfig(io, file, options).catch((error: unknown) => {
+  const { settings, types, notes, isFinished, openKey } = await readConfig(io, file, options).catch((error: unknown) => {
     throw error instanceof LineError ? usageError(`${error.message}; nothing was changed`) : error;
   });
   if (settings.size > SETTINGS_MAX) {
@@ -31,5 +31,5 @@ export async function earlierConfig(io: Io, file: string, options: ConfigOptions
   }
   const doubt = isFinished ? null : "the file does not end in a newline, so it may be cut short";
   const emptied = openKey && { key: openKey, text: emptiedText(openKey) };
-  return { values, lack: null, doubt, isConfiguration: true, emptied };
+  return { values, lack: null, doubt, types, emptied };
 }

@@ -2,6 +2,8 @@
  * Reads the earlier state of a prefix for `kv restore`, and judges whether its source justifies a plan. A key that the
  * source lacks is deleted only if the source shows that it is complete, or the user says so.
  */
+import type { FileTypes } from "../import/config-object.ts";
+import { TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
 import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
@@ -21,7 +23,8 @@ export interface Earlier {
   readonly lack: string | null;
   /** Why nobody can tell whether it does, or null. */
   readonly doubt: string | null;
-  readonly isConfiguration?: true;
+  /** Only a configuration has these. */
+  readonly types?: FileTypes;
   /** A key whose value may have been cut off the source, and the refusal to overwrite it. */
   readonly emptied?: { readonly key: Uint8Array; readonly text: string } | null;
 }
@@ -98,12 +101,12 @@ export async function earlierFile(
 
 /** @throws CommandExit (usage) unless the source justifies the plan */
 export function judgeSource(
-  { lack, doubt, isConfiguration, emptied }: Earlier,
+  { lack, doubt, types, emptied }: Earlier,
   { changes, shared, blocked }: Plan,
   consent: Consent,
 ): void {
   const deleted = new NamedKeys();
-  for (const { key, value } of changes) if (!value) deleted.add(key);
+  for (const { key, value } of changes) if (!value && !(types && latin1(key).endsWith(TYPES_NAME))) deleted.add(key);
   const refusal = (why: string, todo: string): Error => {
     const what = deleted.count > 0 ? `The restore would delete ${deleted}, so nothing` : "Nothing";
     return usageError(`${why}. ${what} was changed; ${todo}`);
@@ -117,7 +120,7 @@ export function judgeSource(
     throw usageError(`the file would change ${blocked} with a lease or TTL; ${todo}; nothing was changed`);
   }
   if (deleted.count === 0) return;
-  if (isConfiguration && shared === 0) {
+  if (types && shared === 0) {
     throw refusal(
       "the file has none of the present keys, so it may be the wrong one, or another command's output",
       "check --prefix; to replace all keys, restore with --keep-new first, and then without",

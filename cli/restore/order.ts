@@ -35,6 +35,12 @@ export function orderedSteps(
   throw refusal;
 }
 
+/** @throws QuorateError QUOTA_EXCEEDED if the changes would be refused as one transaction */
+export function requireSpace(changes: readonly Change[], space: Space | null): void {
+  const refusal = space && refusalOf([changes], space);
+  if (refusal) throw refusal;
+}
+
 function stepsWithin(
   space: Space,
   { first, puts, deletions }: Record<"first" | "puts" | "deletions", readonly Change[]>,

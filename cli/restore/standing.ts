@@ -20,7 +20,7 @@ import type { Space } from "./order.ts";
 
 const JOINT = hex(bytesOf(JOINT_WRITER));
 const NO_RIGHT = "this client has no right to write it";
-const BY_PROPOSAL = "it changes only by proposal";
+export const BY_PROPOSAL = "it changes only by proposal";
 
 export interface Standing {
   /** The changes that the replicas will refuse in any order, each with the reason. */

@@ -5,11 +5,11 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { transform } from "esbuild";
-import { expect } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import { eventually } from "./eventually.ts";
 import { programOf, type Step, stepsOf } from "./pages.ts";
 import type { Party } from "./parties.ts";
-import { compiled, type Program, run } from "./programs.ts";
+import { compiled, Program, run } from "./programs.ts";
 
 export const ENV = { KV_CLUSTER: "q/cluster.json" };
 
@@ -81,15 +81,26 @@ export class GuideReader {
 export async function runProgram(page: string, cwd: string, printed = programOf(page)): Promise<void> {
   const promised = [...printed.matchAll(/console\.log\(.*\); \/\/ (.+)$/gm)].map(([, line]) => `${line}\n`);
   expect(promised, page).not.toEqual([]);
+  expect(await run(await fileOf(cwd, printed), [], { cwd }), page).toMatchObject({
+    code: 0,
+    stdout: promised.join(""),
+    stderr: "",
+  });
+}
+
+/** For a program that does not end by itself. */
+export async function startProgram(cwd: string, printed: string): Promise<Program> {
+  const program = new Program(await fileOf(cwd, printed), [], { cwd });
+  onTestFinished(async () => void (await program.kill("SIGKILL")));
+  return program;
+}
+
+async function fileOf(cwd: string, printed: string): Promise<URL> {
   const source = printed
     .replace('"quorate/client"', JSON.stringify(compiled("client/index").href))
     .replace('"zod"', JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve("zod")).href))
     .replace("connect({", "connect({ timeoutMs: 60_000,");
   const file = join(cwd, "example.mjs");
   writeFileSync(file, (await transform(source, { loader: "ts", target: "node20" })).code);
-  expect(await run(pathToFileURL(file), [], { cwd }), page).toMatchObject({
-    code: 0,
-    stdout: promised.join(""),
-    stderr: "",
-  });
+  return pathToFileURL(file);
 }

@@ -4,21 +4,23 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parse as parseYaml } from "yaml";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
-import type { Setting } from "../../../../cli/import/config-formats.ts";
-import { nestedJson, nestedYaml } from "../../../../cli/import/config-nested.ts";
+import { writeJson, writeYaml } from "../../../../cli/import/config-writers.ts";
+import { DeployedSettings, type Setting } from "../../../../protocol/config/deployed-settings.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { newCluster } from "../commands/fake-cluster.ts";
 
 describe.for([
-  ["json", nestedJson],
-  ["yaml", nestedYaml],
-] as const)("a nested export as %s", ([format, write]) => {
-  test("has the structure of the imported file, and strings outside of lists", async () => {
+  ["json", writeJson],
+  ["yaml", writeYaml],
+] as const)("a nested export as %s", ([format, writer]) => {
+  const write = (settings: readonly Setting[]) => writer(new DeployedSettings(settings), true);
+
+  test("has the structure and types of the imported file", async () => {
     const { kv } = newCluster();
     const file = { db: { port: 5432, hosts: [{ name: "a", port: 1 }], tls: null }, "db.x": {}, tags: [] };
     await kv("import - --format json --prefix app/", JSON.stringify(file));
     const { out } = await kv(`export --format ${format} --prefix app/ --nested`);
-    expect(format === "json" ? JSON.parse(out) : parseYaml(out)).toEqual({ ...file, db: { ...file.db, port: "5432" } });
+    expect(format === "json" ? JSON.parse(out) : parseYaml(out)).toEqual(file);
   });
 
   test("is imported as the same keys and values", () => {
@@ -39,7 +41,7 @@ describe.for([
 
   test("writes nothing if a key is also the parent of another", async () => {
     const { kv } = newCluster();
-    await kv("import - --format yaml", "a: 1\na.b: 2\na/b: 3");
+    for (const key of ["a", "a.b", "a/b"]) await kv(`put ${key} 1`);
     const err = expect.stringContaining('"a" cannot be both a value and the object that holds "a/b"');
     expect(await kv(`export --format ${format} --nested`)).toMatchObject({ code: 2, out: "", err });
   });

@@ -1,0 +1,150 @@
+/**
+ * The meaning of the keys of a deployed configuration file (docs/guides/configuration.md, "How types are kept").
+ *
+ * Each value is plain text. Below a prefix that has the key `TYPES_NAME`, text that JSON reads as a boolean, a number,
+ * null, a list or an empty object has that type. The key lists only the exceptions, so most deploys do not change it.
+ */
+import * as z from "zod/mini";
+import { QuorateError } from "../base/errors.ts";
+import { quoted } from "./json-text.ts";
+
+export const TYPES_NAME = ".kv-types";
+/** Lists and objects inside of the outermost object. */
+export const DEPTH_MAX = 100;
+
+/** `name` is the key without the prefix. */
+export type Setting = readonly [name: string, value: string];
+
+const exceptionSchema = z.strictObject({
+  /** The text only looks like another type. */
+  string: z.optional(z.literal(true)),
+  /** The last level of the name, if that is empty or contains a slash. */
+  name: z.optional(z.string()),
+  /** Spellings that had no quotes in YAML, such as `no`. They apply to the last level, the value and all inside it. */
+  unquoted: z.optional(z.array(z.string())),
+});
+export type Exception = z.infer<typeof exceptionSchema>;
+/** By the full name of a setting or an object. */
+export type Exceptions = Map<string, Exception>;
+
+export const JSON_LITERAL = /^(true|false|-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?)$/;
+
+export function looksTyped(text: string): boolean {
+  if (!text.startsWith("[")) return text === "null" || text === "{}" || JSON_LITERAL.test(text);
+  try {
+    return Array.isArray(JSON.parse(text));
+  } catch {
+    return false;
+  }
+}
+
+/** What YAML 1.2 makes of a scalar without quotes. Leading zeros and what JSON cannot say, such as `.inf`, stay text. */
+export function jsonOfUnquoted(text: string): string {
+  if (/^(|~|null|Null|NULL)$/.test(text)) return "null";
+  if (JSON_LITERAL.test(text)) return text;
+  if (/^(True|TRUE|False|FALSE)$/.test(text)) return text.toLowerCase();
+  if (/^(0x[\da-fA-F]{1,32}|0o[0-7]{1,43}|\+(0|[1-9]\d{0,40}))$/.test(text)) return String(BigInt(text));
+  const isFraction = /^[-+]?(\.\d+|(0|[1-9]\d*)\.\d*)([eE][-+]?\d+)?$/.test(text) && Number.isFinite(Number(text));
+  return JSON.stringify(isFraction ? Number(text) : text);
+}
+
+/** One line for each name, so that a change is easy to review. */
+export function exceptionsText(exceptions: Exceptions): string {
+  const lines = [...exceptions.keys()].sort().map((name) => `\n${JSON.stringify([name, exceptions.get(name)])}`);
+  return `[${lines.join(",")}]`;
+}
+
+/** @throws QuorateError DECODE_FAILED */
+export function parseExceptions(key: string, text: string): Exceptions {
+  try {
+    return new Map(z.array(z.tuple([z.string(), exceptionSchema])).parse(JSON.parse(text)));
+  } catch {
+    const message = `the key ${quoted(key)} does not describe the types of settings; deploy the file with kv restore`;
+    throw new QuorateError("DECODE_FAILED", message);
+  }
+}
+
+/** Where the folders of a name end, including the top: `a/b/c` has 0, 2 and 4. */
+export function folderEnds(name: string): number[] {
+  return [0, ...[...name.matchAll(/\//g)].map(({ index }) => index + 1)];
+}
+
+export function isTypesName(name: string): boolean {
+  return name === TYPES_NAME || name.endsWith(`/${TYPES_NAME}`);
+}
+
+/** A setting, or an object of them. */
+export interface Level {
+  /** The full name. */
+  readonly name: string;
+  readonly content: string | Map<string, Level>;
+}
+
+export class DeployedSettings {
+  readonly settings: readonly Setting[];
+  readonly #exceptions: Exceptions;
+  readonly #typedFolders = new Set<string>();
+
+  /** `above` comes from a key above the prefix, if there is one. @throws QuorateError DECODE_FAILED */
+  constructor(stored: readonly Setting[], above: Exceptions | null = null) {
+    this.#exceptions = new Map(above ?? []);
+    if (above) this.#typedFolders.add("");
+    for (const [key, text] of stored.filter(([name]) => isTypesName(name)).sort(([a], [b]) => a.length - b.length)) {
+      const folder = key.slice(0, -TYPES_NAME.length);
+      this.#typedFolders.add(folder);
+      for (const [name, exception] of parseExceptions(key, text)) this.#exceptions.set(folder + name, exception);
+    }
+    // Consul has an empty key for each folder.
+    const isFolder = (name: string): boolean => /(^|\/)$/.test(name) && this.exceptionOf(name).name === undefined;
+    this.settings = stored.filter(([name, text]) => !isTypesName(name) && !(text === "" && isFolder(name)));
+  }
+
+  exceptionOf(name: string): Exception {
+    return this.#exceptions.get(name) ?? {};
+  }
+
+  hasTypes(name: string): boolean {
+    return folderEnds(name).some((end) => this.#typedFolders.has(name.slice(0, end)));
+  }
+
+  jsonOf(name: string, text: string): string {
+    const { string, unquoted } = this.exceptionOf(name);
+    if (string || !this.hasTypes(name)) return JSON.stringify(text);
+    return looksTyped(text) ? text : unquoted?.includes(text) ? jsonOfUnquoted(text) : JSON.stringify(text);
+  }
+
+  /** @throws QuorateError DECODE_FAILED */
+  nest(): Map<string, Level> {
+    const root = new Map<string, Level>();
+    for (const [name, text] of this.settings) {
+      let object = root;
+      for (const [own, full] of this.#pathOf(name)) {
+        const level: Level = object.get(own) ?? { name: full, content: full === name ? text : new Map() };
+        object.set(own, level);
+        if (full === name && typeof level.content === "string") break;
+        if (full === name || typeof level.content === "string") {
+          const held = full === name ? "other settings" : quoted(name);
+          const why = `${quoted(full)} cannot be both a value and the object that holds ${held}`;
+          throw new QuorateError("DECODE_FAILED", `${why}; rename one of the keys, or export them without --nested`);
+        }
+        object = level.content;
+      }
+    }
+    return root;
+  }
+
+  #pathOf(name: string): (readonly [own: string, full: string])[] {
+    const path: (readonly [string, string])[] = [];
+    for (let end = name.length; end >= 0; ) {
+      if (path.length > DEPTH_MAX) {
+        const message = `${quoted(name)} has more than ${DEPTH_MAX} levels; export it without --nested`;
+        throw new QuorateError("DECODE_FAILED", message);
+      }
+      const full = name.slice(0, end);
+      const { length } = this.exceptionOf(full).name ?? full.slice(full.lastIndexOf("/") + 1);
+      path.push([full.slice(Math.max(0, end - length)), full]);
+      end -= length + 1;
+    }
+    return path.reverse();
+  }
+}

@@ -1,0 +1,54 @@
+// Tier: system
+/** The guide "Deploy configuration from git", command by command, with its program running. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { GuideReader, startProgram } from "../../support/guide-reader.ts";
+import { blocksOf } from "../../support/pages.ts";
+import { Party } from "../../support/parties.ts";
+import { freeBasePort } from "../../support/ports.ts";
+
+const GUIDE = "docs/guides/configuration.md";
+
+test.skipIf(process.platform !== "linux")(
+  "four parties approve a file from git, and a program reloads once for each deploy",
+  { timeout: 300_000 },
+  async () => {
+    const folder = temporaryFolder();
+    const all = ["alice", "bob", "carol", "dave"].map((name, index) => new Party(name, { folder, index, ownUser: false }));
+    const [alice, bob, carol, dave] = all as [Party, Party, Party, Party];
+    const [file = ""] = blocksOf(GUIDE, "yaml");
+    const push = (text: string) => {
+      for (const { home } of all) writeFileSync(join(home, "settings.yaml"), text);
+    };
+    push(file);
+    const reader = new GuideReader(GUIDE, all, await freeBasePort(4));
+    await reader.through("kv party init");
+    for (const party of all) party.send(`q/${party.name}.party.json`, all);
+    for (const party of all) await party.run(`cp q/${party.name}.party.json .`);
+    await reader.through("kv restore settings.yaml --prefix config/ --propose");
+    const program = await startProgram(dave.home, blocksOf(GUIDE, "ts")[0] ?? "");
+    await program.line((line) => line === "no valid settings", 60_000);
+    await reader.through("kv restore settings.yaml --prefix config/ --dry-run");
+    expect(reader.left).toBe(0);
+    await program.line((line) => line === "checkout is off", 60_000);
+
+    const env = { KV_CLUSTER: "q/cluster.json" };
+    const deploy = (flags: string) => alice.run(`kv restore settings.yaml --prefix config/ ${flags}; echo $?`, env);
+    expect((await deploy("--propose")).stdout).toMatch(/^nothing to propose: .*\n0\n$/);
+    push(file.replace("false", "true").replace("250", "300"));
+    expect((await deploy("--dry-run --exit-code")).stdout).toMatch(/change 2, .*\n1\n$/);
+    expect(await deploy("--yes")).toMatchObject({ stderr: expect.stringContaining("add --propose") });
+    const propose = async () => JSON.parse((await deploy("--propose -o json")).stdout.split("\n")[0] ?? "");
+    const { id, review } = await propose();
+    expect([review.warnings, review.risks]).toEqual([[], []]);
+    expect(await propose()).toMatchObject({ id, state: "pending" });
+    const shown = await bob.run(`kv proposal show ${id}`, env);
+    expect(shown.stdout).toMatch(/config\/checkout\/limit.*250.*300/);
+    expect(shown.stdout).not.toContain("regions");
+    for (const party of [bob, carol]) await party.run(`kv proposal approve ${id} --yes`, env);
+    await program.line((line) => line === "checkout is on", 60_000);
+    expect(program.stdout).toBe("no valid settings\ncheckout is off\ncheckout is on\n");
+  },
+);

@@ -1,0 +1,107 @@
+// Tier: slow-unit
+/** A deployed file comes back with the same meaning. */
+import { writeFileSync } from "node:fs";
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { parse as parseYaml } from "yaml";
+import { parseConfig } from "../../../../cli/import/config-files.ts";
+import { writeJson, writeYaml } from "../../../../cli/import/config-writers.ts";
+import { deployedObject } from "../../../../client/index.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+import { DeployedSettings, exceptionsText, TYPES_NAME } from "../../../../protocol/config/deployed-settings.ts";
+import { newCluster } from "../commands/fake-cluster.ts";
+
+function stored(format: "json" | "yaml", file: string): [string, string][] {
+  const { settings, types } = parseConfig(utf8(file), { format, prefix: EMPTY });
+  return types.isNeeded ? [...settings, [TYPES_NAME, exceptionsText(types.exceptions)]] : [...settings];
+}
+
+test("any object comes back from JSON, from each version of YAML, and in the SDK", () => {
+  const name = fc.constantFrom("a", "b/c", "/", "", "1", "no", "x/", "é");
+  const odd = ["", "1", "1.10", "false", "no", "null", "~", "{}", "[]", "[1, 2]", "0x1F", "2020-01-01", "a: b"];
+  const { object } = fc.letrec((tie) => ({
+    object: fc.dictionary(name, tie("value"), { maxKeys: 3, noNullPrototype: true }),
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.constantFrom(...odd, true, false, null, 0, -1.5, 1e21, 1e-7),
+      fc.array(tie("value"), { maxLength: 2 }),
+      tie("object"),
+    ),
+  }));
+  const property = fc.property(object, (inner) => {
+    const file = { "top/level": inner };
+    const keys = stored("json", JSON.stringify(file));
+    const deployed = new DeployedSettings(keys);
+    expect(JSON.parse(writeJson(deployed, true))).toEqual(file);
+    for (const version of ["1.1", "1.2"] as const)
+      expect(parseYaml(writeYaml(deployed, true), { version })).toEqual(file);
+    expect(deployedObject(keys.map(([key, value]) => ({ key, value })))).toEqual(file);
+  });
+  fc.assert(property, { numRuns: 300, seed: 1 });
+});
+
+const SPELLINGS = "on: no\n404: False\nmode: 0755\nday: 2020-01-01\nnone:\nhex: 0x1F\nall: [yes, 1e3, .5, True, {80: ~}]\n";
+
+test.for(["1.1", "1.2"] as const)("YAML %s reads an export as it reads the file", (version) => {
+  const exported = writeYaml(new DeployedSettings(stored("yaml", SPELLINGS)), true);
+  expect(parseYaml(exported, { version, mapAsMap: true })).toEqual(parseYaml(SPELLINGS, { version, mapAsMap: true }));
+});
+
+test("JSON has the types that all versions of YAML agree on", () => {
+  expect(JSON.parse(writeJson(new DeployedSettings(stored("yaml", SPELLINGS)), true))).toEqual({
+    ...{ on: "no", 404: false, mode: "0755", day: "2020-01-01", none: null, hex: 31 },
+    all: ["yes", 1_000, 0.5, true, { 80: null }],
+  });
+});
+
+test.for([
+  ['a: [no, "no"]', "with and without quotes"],
+  ["a: {.kv-types: 1}", "rename it"],
+  ["a/b: {x: 1}\na: {b: {y: 1}}", "appears twice"],
+])("%j is refused", ([file = "", why]) => {
+  expect(() => stored("yaml", file)).toThrow(why);
+});
+
+function cluster() {
+  const { kv, ...rest } = newCluster();
+  const exported = async (prefix: string, flags = " --nested") =>
+    JSON.parse((await kv(`export --format json --prefix ${prefix}${flags}`)).out);
+  return { kv, exported, ...rest };
+}
+
+test("a setting is plain text, and its type shows in exports of any prefix", async () => {
+  const { kv, exported, folder } = cluster();
+  writeFileSync(folder.in("a.YML"), 'db: {port: 80, pin: "007", id: "12", tls: false}\n');
+  await kv(`restore ${folder.in("a.YML")} --prefix shop/app/ --yes`);
+  const db = { port: 80, pin: "007", id: "12", tls: false };
+  expect((await kv("get shop/app/db/id")).out).toBe("12\n");
+  expect(await exported("shop/app/")).toEqual({ db });
+  expect(await exported("shop/app/db/")).toEqual(db);
+  expect(await exported("shop/")).toEqual({ app: { db } });
+  expect(await exported("shop/app/", "")).toMatchObject({ "db/port": 80, "db/id": "12" });
+  expect((await kv("export --format env --prefix shop/app/db/")).out).toBe("id=12\npin=007\nport=80\ntls=false\n");
+});
+
+test.for(["import", "restore --keep-new --yes"])("%s keeps the types of the settings that stay", async (verb) => {
+  const { kv, exported } = cluster();
+  await kv("import - --format yaml --prefix app/", 'a: "1"\nb: "2"\nc: 3\n');
+  await kv(`${verb} - --format yaml --prefix app/`, "b: 2\n");
+  await kv(`${verb} - --format env --prefix app/`, "d=4\n");
+  await kv(`${verb} - --format env --prefix app/inner/`, "e=5\n");
+  expect(await exported("app/")).toEqual({ a: "1", b: 2, c: 3, d: "4", inner: { e: "5" } });
+});
+
+test("keys without types export as strings, without Consul's folders, until a deploy", async () => {
+  const { kv, exported } = cluster();
+  const keys = { "app/": "", "app/db/": "", "app/db/port": "80", "app/db/hosts": '["a"]' };
+  await kv("import -", Object.entries(keys).map(([key, value]) => `${JSON.stringify({ key, value })}\n`).join(""));
+  expect(await exported("app/")).toEqual({ db: { port: "80", hosts: ["a"] } });
+  await kv("restore - --format yaml --prefix app/ --yes", "db: {port: 80}\n");
+  expect(await exported("app/")).toEqual({ db: { port: 80 } });
+});
+
+test("a file of strings needs no further key", async () => {
+  const { kv, listed } = cluster();
+  await kv("restore - --format env --prefix app/ --yes", "PORT=80\n");
+  expect(await listed()).toBe("app/PORT\t80\n");
+});

@@ -1,0 +1,87 @@
+// Tier: slow-unit
+/** A deploy is one transaction, guarded on its whole prefix. */
+import { expect, onTestFinished, test } from "vitest";
+import { planOf } from "../../../../cli/restore/changes.ts";
+import { deploy } from "../../../../cli/restore/deploy.ts";
+import { readGuard } from "../../../../cli/restore/guard.ts";
+import { bytes, connect, type Kv } from "../../../../client/index.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { newCluster } from "../commands/fake-cluster.ts";
+
+const prefix = utf8("app/");
+const X = utf8("x");
+const fileOf = (count: number): string => Array.from({ length: count }, (_, at) => `k${at}=v\n`).join("");
+
+/** Plans to change app/b and to create app/n. app/m has a lease. */
+async function planned() {
+  const { kv: run, cluster, network } = newCluster();
+  await run("restore - --format env --prefix app/ --yes", "b=1\nd=1\nf=1\nt=1\nv=1\n");
+  const kv = await connect({ cluster, transport: network.transport, codec: bytes });
+  onTestFinished(() => kv.close());
+  await kv.put("app/m", X, { ttl: 600 });
+  const wanted = new Map([..."bdfntv"].map((name) => [`app/${name}`, utf8(name === "b" ? "2" : "1")]));
+  const { changes } = await planOf(kv, prefix, wanted, { keepsNew: false, isConfiguration: true });
+  const guard = await readGuard(kv, { prefix, changes });
+  const valueOfB = async () => (await run("get app/b")).out;
+  return { kv, valueOfB, finish: () => deploy(kv, { prefix, changes, guard }, () => {}) };
+}
+
+type Meanwhile = [string, (kv: Kv<Uint8Array>) => Promise<unknown>];
+
+test.for<Meanwhile>([
+  ["another setting is changed", (kv) => kv.put("app/v", X)],
+  ["one is deleted", (kv) => kv.delete("app/d")],
+  ["one is added before all", (kv) => kv.put("app/", X)],
+  ["one is added after all", (kv) => kv.put("app/z", X)],
+  ["one is added beside a leased key", (kv) => kv.put("app/l", X)],
+  ["one is swapped for another", (kv) => kv.delete("app/d").then(() => kv.put("app/e", X))],
+  ["a setting gets a lease", (kv) => kv.put("app/d", X, { ttl: 600 })],
+  ["a leased key becomes permanent", (kv) => kv.put("app/m", X)],
+  ["a new setting appears with a lease", (kv) => kv.put("app/n", X, { ttl: 600 })],
+])("nothing is changed if %s", async ([, meanwhile]) => {
+  const { kv, finish, valueOfB } = await planned();
+  await meanwhile(kv);
+  await expect(finish()).rejects.toMatchObject({ code: "CONFLICT" });
+  expect(await valueOfB()).toBe("1\n");
+});
+
+test.for<Meanwhile>([
+  ["a leased key is changed", (kv) => kv.put("app/m", X, { ttl: 600 })],
+  ["it disappears", (kv) => kv.delete("app/m")],
+  ["another appears", (kv) => kv.put("app/c", X, { ttl: 600 })],
+  ["a key outside the prefix is written", (kv) => kv.put("app0", X)],
+])("the deploy succeeds if %s", async ([, meanwhile]) => {
+  const { kv, finish, valueOfB } = await planned();
+  await meanwhile(kv);
+  await finish();
+  expect(await valueOfB()).toBe("2\n");
+});
+
+test("thousands of changes have one revision", async () => {
+  const { kv } = newCluster();
+  expect(await kv("restore - --format env --prefix app/ --yes", fileOf(2_500))).toMatchObject({ code: 0, err: "" });
+  const lines = (await kv("range --prefix app/ -o json")).out;
+  expect(new Set(lines.match(/"modRevision":"\d+"/g)).size).toBe(1);
+  expect((await kv("count --prefix app/")).out).toBe("2500\n");
+});
+
+test("a deploy above the limits is refused, also in a preview, unless steps are allowed", async () => {
+  const { kv } = newCluster();
+  const file = [..."abc"].map((name) => `${name}=${"x".repeat(800_000)}\n`).join("");
+  const line = "restore - --format env --prefix app/";
+  for (const flag of ["--yes", "--dry-run"])
+    expect(await kv(`${line} ${flag}`, file)).toMatchObject({ code: 2, err: expect.stringContaining("--allow-steps") });
+  expect((await kv("count")).out).toBe("0\n");
+  expect(await kv(`${line} --yes --allow-steps`, file)).toMatchObject({ code: 0 });
+  expect((await kv("count")).out).toBe("3\n");
+});
+
+test("only a preview shows values, and it can report drift", async () => {
+  const { kv } = newCluster();
+  const line = "restore - --format env --prefix app/";
+  expect(JSON.stringify(await kv(`${line} --yes`, "pin=first\n"))).not.toContain("first");
+  expect(await kv(`${line} --dry-run --exit-code`, "pin=first\n")).toMatchObject({ code: 0, err: "" });
+  const err = expect.stringMatching(/app\/pin.*first.*second/);
+  expect(await kv(`${line} --dry-run --exit-code`, "pin=second\n")).toMatchObject({ code: 1, err });
+  expect(await kv(`${line} --dry-run --keys-only`, "pin=second\n")).toMatchObject({ code: 0, err: "" });
+});
