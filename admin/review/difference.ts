@@ -1,0 +1,108 @@
+/**
+ * Shows how a write changes a key (protocol section 11, "The difference"). Guarantees:
+ * 1. The old value and the lines determine the new value. `wholeLines` does so without the old value.
+ * 2. Untrusted text is quoted or follows a line number, and is escaped. So it cannot forge a line or hide a character.
+ * 3. The time is linear in the size of the values, plus a bounded search.
+ */
+import { diffArrays } from "diff";
+import { counted, quoted, quotedBytes } from "../../client/base/text.ts";
+import { hex, textOf, utf8 } from "../../protocol/base/bytes.ts";
+
+/** Values up to this size share one line. */
+const SHORT_BYTES_MAX = 60;
+/** A longer old value is shown by its size, unless it is compared line by line. */
+const OLD_BYTES_MAX = 120;
+/** Unchanged lines before and after a change. */
+const CONTEXT_LINES = 3;
+const EDITS_MAX = 500;
+/** Bounds the product of edits and lines, which is the worst case of the search. */
+const COMPARISONS_MAX = 20_000_000;
+const PIECE_LENGTH_MAX = 120;
+const PIECE = new RegExp(`[^,]{1,${PIECE_LENGTH_MAX}},?\n?|,\n?`, "gu");
+/** Deeper indentation is escaped, because it could push text to the start of the next row. */
+const INDENTATION = /^ {0,32}(?![ \p{M}]|$)/u;
+
+/** A line, or a piece of a long one, with its line feed if it has one. */
+interface Piece {
+  readonly text: string;
+  readonly line: number;
+  readonly isLast: boolean;
+}
+
+/**
+ * Null means absent. It leaves out unchanged lines, so a comparison must guard `before`. The lines are safe to print.
+ */
+export function differenceLines(key: Uint8Array, before: Uint8Array | null, after: Uint8Array | null): string[] {
+  if (before === null || after === null) return wholeLines(key, before, after);
+  const [older, newer] = [textOf(before), textOf(after)];
+  if (older === null || newer === null) return wholeLines(key, before, after);
+  const isShort = Math.max(before.length, after.length) <= SHORT_BYTES_MAX && isOneLine(older) && isOneLine(newer);
+  const rows = isShort ? null : changedRows(piecesOf(older), piecesOf(newer));
+  if (rows === null) return wholeLines(key, before, after);
+  return [`~ ${quotedBytes(key)}: ${sizeOf(before)} -> ${sizeOf(after)}`, ...rows];
+}
+
+/** Leaves out nothing of the new value. `before` is undefined if it is unknown. */
+export function wholeLines(key: Uint8Array, before: Uint8Array | null | undefined, after: Uint8Array | null): string[] {
+  const name = quotedBytes(key);
+  const old = before && (before.length <= OLD_BYTES_MAX ? quotedBytes(before) : sizeOf(before));
+  if (after === null) return [`- ${name}${old === undefined ? "" : old === null ? " (absent)" : `, was ${old}`}`];
+  const head = old === null ? `+ ${name} =` : `~ ${name}: ${old ?? "(unknown)"} ->`;
+  const text = textOf(after);
+  if (text === null || isOneLine(text)) return [`${head} ${quotedBytes(after)}`];
+  const lines = piecesOf(text, { splits: false });
+  return [`${head} ${sizeOf(after)}`, ...lines.flatMap((line) => rowsOf("+", line, `${lines.length}`.length))];
+}
+
+const sizeOf = (value: Uint8Array): string => `(${counted(value.length, "byte")})`;
+const isOneLine = (text: string): boolean => !text.slice(0, -1).includes("\n");
+
+/** Splits a long or only line after its commas, so that compact JSON has a piece for each item. */
+function piecesOf(text: string, { splits = true } = {}): Piece[] {
+  const lines = text.match(/[^\n]*\n|[^\n]+/g) ?? [];
+  return lines.flatMap((line, at) => {
+    const pieces = (splits && (lines.length === 1 || line.length > PIECE_LENGTH_MAX) && line.match(PIECE)) || [line];
+    const last = at === lines.length - 1 ? pieces.length - 1 : -1;
+    return pieces.map((piece, index) => ({ text: piece, line: at + 1, isLast: index === last }));
+  });
+}
+
+/** Null if too much differs. */
+function changedRows(older: readonly Piece[], newer: readonly Piece[]): string[] | null {
+  const maxEditLength = Math.min(EDITS_MAX, Math.floor(COMPARISONS_MAX / (older.length + newer.length)));
+  const textsOf = (pieces: readonly Piece[]): string[] => pieces.map(({ text }) => text);
+  const runs = diffArrays(textsOf(older), textsOf(newer), { maxEditLength });
+  if (runs === undefined) return null;
+  const width = `${Math.max(older.at(-1)?.line ?? 0, newer.at(-1)?.line ?? 0)}`.length;
+  const passed = { older: 0, newer: 0 };
+  return runs.flatMap(({ added, removed, count }, at) => {
+    const [pieces, first] = removed ? [older, passed.older] : [newer, passed.newer];
+    if (!added) passed.older += count;
+    if (!removed) passed.newer += count;
+    const rows = (from: number, to: number): string[] =>
+      pieces.slice(first + from, first + to).flatMap((piece) => rowsOf(added ? "+" : removed ? "-" : " ", piece, width));
+    const [head, tail] = [at === 0 ? 0 : CONTEXT_LINES, at === runs.length - 1 ? 0 : CONTEXT_LINES];
+    const omitted = count - head - tail;
+    if (added || removed || omitted < 2) return rows(0, count);
+    return [...rows(0, head), `    (${omitted} unchanged lines)`, ...rows(count - tail, count)];
+  });
+}
+
+/** A changed line that is not ASCII is also shown in hex, because different letters can look the same. */
+function rowsOf(sign: "+" | "-" | " ", { text, line, isLast }: Piece, width: number): string[] {
+  const isEnded = text.endsWith("\n");
+  const content = isEnded ? text.slice(0, -1) : text;
+  const bytes = utf8(content);
+  return [
+    `  ${sign} ${`${line}`.padStart(width)}: ${escaped(content)}${isEnded || isLast ? "" : " \\"}`,
+    ...(sign !== " " && bytes.length > content.length ? [`    (hex ${hex(bytes)})`] : []),
+    ...(isLast && !isEnded ? ["    (no final newline)"] : []),
+  ];
+}
+
+/** As `quoted`, but quotes and indentation stay, and a trailing space is escaped. */
+function escaped(line: string): string {
+  const [indentation = ""] = INDENTATION.exec(line) ?? [];
+  const rest = line.slice(indentation.length).replace(/[^"\t]+/g, (part) => quoted(part).slice(1, -1));
+  return indentation + rest.replaceAll("\t", "\\t").replace(/ $/, "\\u{20}");
+}
