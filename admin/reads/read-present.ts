@@ -61,7 +61,11 @@ export async function readPresent(
   const moving = rangesOfOwners(transition);
   const written = rangesIn(steps.flatMap(operationsIn));
   // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
-  const ranges = [...new Map([...written, ...steps.flatMap(comparedRangesIn), ...moving].map((range) => [idOf(range), range])).values()];
+  const ranges = [
+    ...new Map(
+      [...written, ...steps.flatMap(comparedRangesIn), ...moving].map((range) => [idOf(range), range]),
+    ).values(),
+  ];
   const named = namedClientsIn(crypto, steps);
   const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;

@@ -80,7 +80,9 @@ function changedRows(older: readonly Piece[], newer: readonly Piece[]): string[]
     if (!added) passed.older += count;
     if (!removed) passed.newer += count;
     const rows = (from: number, to: number): string[] =>
-      pieces.slice(first + from, first + to).flatMap((piece) => rowsOf(added ? "+" : removed ? "-" : " ", piece, width));
+      pieces
+        .slice(first + from, first + to)
+        .flatMap((piece) => rowsOf(added ? "+" : removed ? "-" : " ", piece, width));
     const [head, tail] = [at === 0 ? 0 : CONTEXT_LINES, at === runs.length - 1 ? 0 : CONTEXT_LINES];
     const omitted = count - head - tail;
     if (added || removed || omitted < 2) return rows(0, count);

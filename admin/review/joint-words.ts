@@ -45,7 +45,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const meanings = operations.map((operation) => meaningOf(context, operation));
   const ranges = operations.map(rangeOf);
   const guarded = guardedBy(conditions, context.present);
-  const unguarded = rangesAtStake(operations).filter((range) => !guarded.has(idOf(range)));
+  const unguarded = rangesAtStake(operations).filter((range) => !guarded(range));
   const unchecked = context.reviews && !context.isOverview ? listUnchecked(write, context.present) : [];
   const outdated = listOutdated(conditions, context.present);
   const warn = (found: readonly KeyRange[], textOf: (keys: string) => string): string[] =>

@@ -30,7 +30,7 @@ export function ruleWarnings(
   const found = present?.of(range);
   const own = conditions.filter((condition) => idOf(rangeOf(condition)) === idOf(range));
   const revisions = own.filter(({ target }) => TARGETS[target] === "modRevision");
-  if (guardedBy(revisions, present).size === 0) {
+  if (!guardedBy(revisions, present)(range)) {
     const why = found?.more ? `there are more than ${PRESENT_KEYS_MAX} keys, so ` : "";
     return [
       `${why}no comparison guards ${keys}, and a party that overwrites one before the last approval will own it; ${JOINT_FIRST}`,

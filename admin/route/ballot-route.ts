@@ -1,12 +1,12 @@
 /** The part of the route on which signatures travel as ballots that the replicas keep (protocol section 11). */
 
-import type { Proposal } from "../../protocol/governance/proposal.ts";
 import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
 import { shownName } from "../../protocol/governance/names.ts";
+import type { Proposal } from "../../protocol/governance/proposal.ts";
 import { isOpen } from "../ballots/progress.ts";
 import { approvalBy, castIn, listMisnamedKeys, readProposalFile, requireSeat } from "../ballots/proposal-file.ts";
 import type { FinishOptions, ProposalInfo } from "../ballots/proposal-info.ts";

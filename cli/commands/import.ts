@@ -78,7 +78,10 @@ export function importCommand(io: Io): Command {
       (list, earlier: readonly string[] = []) => [...earlier, ...(list.match(/[^,\s]+/g) ?? [list])],
     )
     .addOption(
-      new Option("--format <format>", "read a configuration file: a plain object or a .env file; .yaml, .yml and .env imply it")
+      new Option(
+        "--format <format>",
+        "read a configuration file: a plain object or a .env file; .yaml, .yml and .env imply it",
+      )
         .choices(CONFIG_FORMATS)
         .conflicts("fromEtcd"),
     )

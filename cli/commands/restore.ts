@@ -2,10 +2,9 @@
  * `kv restore`: returns the keys with a prefix to an earlier state, or to that of a configuration file, after a
  * preview.
  */
-import type { RestoreOptions } from "../restore/restoring.ts";
-import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
-import type { JointChange } from "../../admin/route/joint-steps.ts";
+
 import { Command, Option } from "commander";
+import type { JointChange } from "../../admin/route/joint-steps.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { CONFIG_FORMATS, formatOfFile } from "../import/config-formats.ts";
@@ -14,7 +13,9 @@ import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
+import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import type { Earlier } from "../restore/earlier.ts";
+import type { RestoreOptions } from "../restore/restoring.ts";
 import { EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
@@ -23,11 +24,17 @@ import { formerViewOption } from "./import.ts";
 export function restoreCommand(io: Io, end: (code: number) => void): Command {
   const restoring = new Command("restore")
     .description("deploy a configuration file to a prefix, or return the prefix to a backup or an earlier revision")
-    .argument("[file]", "a configuration, an export, a snapshot of this cluster, or another file that kv import reads; - for stdin")
+    .argument(
+      "[file]",
+      "a configuration, an export, a snapshot of this cluster, or another file that kv import reads; - for stdin",
+    )
     .addOption(bytesOption("--prefix <prefix>", "the keys to restore (required)"))
     .option("--revision <revision>", "restore from this revision instead of a file", parseRevision)
     .addOption(
-      new Option("--format <format>", "make the prefix equal to a configuration file, read as by kv import; .yaml, .yml and .env imply it")
+      new Option(
+        "--format <format>",
+        "make the prefix equal to a configuration file, read as by kv import; .yaml, .yml and .env imply it",
+      )
         .choices(CONFIG_FORMATS)
         .conflicts("revision"),
     )
@@ -123,4 +130,3 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
       });
     });
 }
-

@@ -3,9 +3,9 @@
  * last of two assignments, so it gets one checked assignment at a time. Variables are never expanded.
  */
 import { parseEnv } from "node:util";
+import type { Setting } from "../../protocol/config/deployed-settings.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
-import type { Setting } from "../../protocol/config/deployed-settings.ts";
 
 const NAME = /^[\w.-]+$/;
 const QUOTE_IT = "write the exact text in single quotes";

@@ -4,9 +4,10 @@
  * - No key of a lock is written, and by default none that expires.
  * - Importing an export under the same prefix gives the same settings, unless it is written without quotes.
  */
-import { DeployedSettings, type Exceptions, type Setting } from "../../protocol/config/deployed-settings.ts";
-import { hasCode } from "../../protocol/base/errors.ts";
+
 import { type Digest, textOf, utf8 } from "../../protocol/base/bytes.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
+import { DeployedSettings, type Setting, type TypesAbove } from "../../protocol/config/deployed-settings.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { asciiJson, type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -24,7 +25,7 @@ export interface ConfigExport extends ConfigOptions, EnvOptions {
   /** The file cannot say that a key expires. Without a choice, such a key is skipped with a note. */
   readonly leasedKeys?: "skip" | "permanent" | undefined;
   /** The types of a file that was deployed above the prefix. */
-  readonly above?: Exceptions | null;
+  readonly above?: TypesAbove | null;
   /** Has no effect on `env`. */
   readonly nested?: boolean | undefined;
 }
@@ -59,7 +60,7 @@ export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, opti
     if (leased.count > 0 && leasedKeys === undefined)
       writeErr(io, `kv: skipped ${leased} with a lease or TTL; --leased-keys permanent exports such keys too\n`);
     const deployed = new DeployedSettings(settings, options.above);
-    if (deployed.settings.length === 0) {
+    if ((options.nested ? deployed.nest().size : deployed.settings.length) === 0) {
       const where = prefix.length === 0 ? "in the cluster" : `under ${printable(prefix)}; check --prefix`;
       throw new CommandExit(EXIT.NOT_FOUND, `not found: there are no settings ${where}`);
     }

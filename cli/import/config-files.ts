@@ -1,8 +1,8 @@
 /** Reads the file of `kv import --format` and `kv restore --format`, and checks all settings before any is written. */
-import type { Value } from "./config-values.ts";
-import { exceptionsText, type Setting, TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
+
 import { Readable } from "node:stream";
 import { concat, latin1, textOf } from "../../protocol/base/bytes.ts";
+import { exceptionsText, type Setting, TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
 import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { checkedRecord, type KeyValue, LineError, part } from "../input/jsonl.ts";
@@ -11,14 +11,9 @@ import { usageError } from "../terminal/exit.ts";
 import { type Io, readAll } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { parseEnvSettings } from "./config-env.ts";
-import {
-  CONFIG_BYTES_MAX,
-  type ConfigFormat,
-  type ConfigOptions,
-  guessFormat,
-  TOO_LARGE,
-} from "./config-formats.ts";
+import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, guessFormat, TOO_LARGE } from "./config-formats.ts";
 import { type FileTypes, parseJsonValue, settingsOf } from "./config-object.ts";
+import type { Value } from "./config-values.ts";
 import { openFile, peeked } from "./files.ts";
 import type { RecordGroup } from "./records.ts";
 import type { Source } from "./sources.ts";
@@ -98,7 +93,9 @@ export function parseConfig(bytes: Uint8Array, { format, prefix }: ConfigOptions
   const text = exactFileText(bytes);
   if (text === null) throw new LineError(`the file ${NOT_TEXT}`);
   if (isJsonLines(text))
-    throw new LineError("the file has JSON lines, as kv export writes them; use it without --format, and name it .jsonl");
+    throw new LineError(
+      "the file has JSON lines, as kv export writes them; use it without --format, and name it .jsonl",
+    );
   const settings = new Map<string, string>();
   const notes: string[] = [];
   const types: FileTypes = { exceptions: new Map(), names: new Map(), isNeeded: false };

@@ -4,9 +4,15 @@
  */
 import { visit } from "jsonc-parser";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import {
+  DEPTH_MAX,
+  type Exceptions,
+  isTypesName,
+  looksTyped,
+  type Setting,
+} from "../../protocol/config/deployed-settings.ts";
 import { jsonFaults, lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
-import { DEPTH_MAX, type Exceptions, isTypesName, looksTyped, type Setting } from "../../protocol/config/deployed-settings.ts";
 import { type Entry, jsonText, List, Literal, NULL, TOO_DEEP, type Value } from "./config-values.ts";
 
 /** `JSON.parse` would round numbers, and reorder names. @throws LineError */
@@ -63,7 +69,7 @@ export function* settingsOf(root: Value, types: FileTypes): Generator<Setting> {
     for (const entry of entries) {
       const [name, { value }] = [path + entry.name, entry];
       if (Array.isArray(value) && value.length > 0) {
-        note(types, name, { ...entry, value: [] });
+        note(types, name, { ...entry, value: [] }, depth === 0);
         yield* flatten(value, `${name}/`, depth + 1);
         continue;
       }
@@ -80,7 +86,7 @@ export function* settingsOf(root: Value, types: FileTypes): Generator<Setting> {
   yield* flatten(root, "", 0);
 }
 
-function note(types: FileTypes, name: string, entry: Entry): void {
+function note(types: FileTypes, name: string, entry: Entry, isSection = false): void {
   const shown = (): string => quoted(name.slice(0, 100));
   if (isTypesName(name)) throw new LineError(`kv needs the name ${shown()} for the types of settings; rename it`);
   if (types.names.has(name)) throw new LineError(`${shown()} appears twice; remove one`);
@@ -102,6 +108,7 @@ function note(types: FileTypes, name: string, entry: Entry): void {
     throw new LineError(`in ${shown()}, ${why}; put it in quotes, or write true or false`);
   }
   const exception = {
+    ...(isSection ? { section: true as const } : {}),
     ...(typeof entry.value === "string" && looksTyped(entry.value) ? { string: true as const } : {}),
     ...(entry.name === "" || entry.name.includes("/") ? { name: entry.name } : {}),
     ...(unquoted.size > 0 ? { unquoted: [...unquoted].sort() } : {}),

@@ -26,7 +26,7 @@ export function writeYaml(deployed: DeployedSettings, nested: boolean): string {
   // Indentation can multiply the size, and the library has no limit. YAML is seldom much shorter than JSON.
   indentedJson(root, 4 * CONFIG_BYTES_MAX);
   const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return yamlText(yamlOf(root, new Set()), YAML_STYLE).replace(UNPRINTABLE, escaped);
+  return yamlText(yamlOf(root, new Set()), { ...YAML_STYLE, customTags: ["null"] }).replace(UNPRINTABLE, escaped);
 }
 
 function indentedJson(root: Value, charactersMax: number): string {
@@ -41,7 +41,8 @@ function yamlOf(value: Value, unquoted: ReadonlySet<string>): unknown {
   if (typeof value === "string") return value !== "" && unquoted.has(value) ? plain(value) : value;
   if (value instanceof List) return value.items.map((item) => yamlOf(item, unquoted));
   if (value instanceof Literal) {
-    if (value.text !== "" && unquoted.has(value.text)) return plain(value.text);
+    if (value.json === "null") return Object.assign(new Scalar(null), { source: value.text });
+    if (unquoted.has(value.text)) return plain(value.text);
     // YAML 1.1 needs a point and a sign in a number with an exponent.
     return plain(value.json.replace(/^(-?\d+)(?=e)/i, "$1.0").replace(/(?<=\d)e(?=\d)/i, "e+"));
   }

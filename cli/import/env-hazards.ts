@@ -3,8 +3,8 @@
  * names can be complete, so a file that passes is not safe to source either.
  */
 import { concat, utf8 } from "../../protocol/base/bytes.ts";
-import { LineError } from "../input/jsonl.ts";
 import type { Setting } from "../../protocol/config/deployed-settings.ts";
+import { LineError } from "../input/jsonl.ts";
 import { NamedKeys } from "./named-keys.ts";
 
 const NAMED_MAX = 20;

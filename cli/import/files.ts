@@ -3,7 +3,6 @@
  * `consul kv export`.
  */
 
-import type { FileTypes } from "./config-object.ts";
 import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../platform/json-objects.ts";
 import { systemCause } from "../../platform/system-cause.ts";
@@ -26,6 +25,7 @@ import {
 } from "../input/jsonl.ts";
 import { usageError } from "../terminal/exit.ts";
 import { adviseFormat, guessFormat } from "./config-formats.ts";
+import type { FileTypes } from "./config-object.ts";
 import { Extent } from "./extent.ts";
 import type { RecordGroup } from "./records.ts";
 

@@ -3,7 +3,7 @@
  * the value of its anchor; the library's own conversion would search the document for each one.
  * No error quotes a value, which may be a secret.
  */
-import { JSON_LITERAL, jsonOfUnquoted } from "../../protocol/config/deployed-settings.ts";
+
 import {
   isAlias,
   isMap,
@@ -16,6 +16,7 @@ import {
   type YAMLError,
   type YAMLMap,
 } from "yaml";
+import { JSON_LITERAL, jsonOfUnquoted } from "../../protocol/config/deployed-settings.ts";
 import { lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
 import { counted } from "../terminal/text.ts";
@@ -32,7 +33,9 @@ const OPTIONS = { schema: "failsafe", resolveKnownTags: false, uniqueKeys: false
 const STANDARD = "tag:yaml.org,2002:";
 const STORABLE_TAG = /^tag:yaml.org,2002:(str|int|float|bool|null|map|seq|merge)$/;
 /** What some version of YAML does not take for a string. */
-const RESOLVED = ["core", "yaml-1.1"].flatMap((schema) => new Schema({ schema }).tags.flatMap(({ test }) => test ?? []));
+const RESOLVED = ["core", "yaml-1.1"].flatMap((schema) =>
+  new Schema({ schema }).tags.flatMap(({ test }) => test ?? []),
+);
 const RESOLVED_LENGTH_MAX = 200;
 const NO_VALUE = new Literal("", "null", true);
 /** `color: #ff0000`. A comment that is meant as one has a space after the #. */
@@ -157,7 +160,8 @@ class ValueReader {
       const value = node ? this.#valueOf(node, "value") : NULL;
       const isMerge = name === "<<" && (key.type === "PLAIN" || key.tag === `${STANDARD}merge`);
       if (isMerge) this.#merge(entries, value, offset);
-      else if (key.type === "PLAIN" && !key.tag && isResolved(name)) entries.set(name, { name, value, unquoted: [name] });
+      else if (key.type === "PLAIN" && !key.tag && isResolved(name))
+        entries.set(name, { name, value, unquoted: [name] });
       else entries.set(name, { name, value });
     }
     return [...entries.values()];
@@ -185,7 +189,12 @@ class ValueReader {
 }
 
 function isResolved(source: string): boolean {
-  return source !== "" && source !== "<<" && source.length <= RESOLVED_LENGTH_MAX && RESOLVED.some((test) => test.test(source));
+  return (
+    source !== "" &&
+    source !== "<<" &&
+    source.length <= RESOLVED_LENGTH_MAX &&
+    RESOLVED.some((test) => test.test(source))
+  );
 }
 
 function linesText(text: string, offsets: readonly number[]): string {

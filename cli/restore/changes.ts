@@ -2,11 +2,12 @@
  * Finds and makes the changes that return a prefix to an earlier state. A key that changes after the preview is never
  * overwritten. The plan follows from the present state alone, so a second run continues where the first has failed.
  */
-import { isTypesName } from "../../protocol/config/deployed-settings.ts";
+
 import type { Operation } from "../../client/commands/txn-types.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { bytesOf, concat, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { isTypesName } from "../../protocol/config/deployed-settings.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { isLockKey } from "../import/lock-keys.ts";
@@ -81,7 +82,14 @@ export async function planOf(
     const present = { revision: modRevision, valueBytes: now.length, writer };
     if (value === null || (lease && (value === undefined || isConfiguration))) leased++;
     else if (value === undefined ? keepsNew : !lease && Buffer.compare(value, now) === 0) unchanged++;
-    else changes.push({ type: value ? "change" : "delete", key, value: value ?? null, present, before: keepsValues ? now : undefined });
+    else
+      changes.push({
+        type: value ? "change" : "delete",
+        key,
+        value: value ?? null,
+        present,
+        before: keepsValues ? now : undefined,
+      });
   }
   for (const [key, value] of earlier) {
     if (value && !isLock(bytesOf(key))) changes.push({ type: "create", key: bytesOf(key), value, present: null });

@@ -16,9 +16,11 @@ const SETTINGS_MAX = 100_000;
 
 /** @throws CommandExit (usage) */
 export async function earlierConfig(io: Io, file: string, options: ConfigOptions): Promise<Earlier> {
-  const { settings, types, notes, isFinished, openKey } = await readConfig(io, file, options).catch((error: unknown) => {
-    throw error instanceof LineError ? usageError(`${error.message}; nothing was changed`) : error;
-  });
+  const { settings, types, notes, isFinished, openKey } = await readConfig(io, file, options).catch(
+    (error: unknown) => {
+      throw error instanceof LineError ? usageError(`${error.message}; nothing was changed`) : error;
+    },
+  );
   if (settings.size > SETTINGS_MAX) {
     const todo = "split it by prefix, or use kv import";
     throw usageError(`the file has more than ${SETTINGS_MAX} settings; ${todo}; nothing was changed`);

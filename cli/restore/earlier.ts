@@ -2,11 +2,12 @@
  * Reads the earlier state of a prefix for `kv restore`, and judges whether its source justifies a plan. A key that the
  * source lacks is deleted only if the source shows that it is complete, or the user says so.
  */
-import type { FileTypes } from "../import/config-object.ts";
-import { TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
+
 import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
+import type { FileTypes } from "../import/config-object.ts";
 import { Extent } from "../import/extent.ts";
 import type { FileEvents } from "../import/files.ts";
 import { NamedKeys } from "../import/named-keys.ts";

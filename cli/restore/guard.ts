@@ -23,7 +23,7 @@ export interface Guard {
 interface Run extends KeyRange {
   to: string | null;
   readonly isLeased: boolean;
-  keys: bigint;
+  keys: number;
   newest: bigint;
 }
 
@@ -43,7 +43,7 @@ export async function readGuard(
     if (run?.isLeased !== isLeased) {
       const from = !run ? whole.from : isLeased ? `${previous}\0` : key;
       if (run) run.to = from;
-      run = { from, to: whole.to, isLeased, keys: 0n, newest: 0n };
+      run = { from, to: whole.to, isLeased, keys: 0, newest: 0n };
       runs.push(run);
     }
     run.keys++;
@@ -51,10 +51,10 @@ export async function readGuard(
     previous = key;
     if (wanted.has(key)) taken++;
   }
-  if (runs.length === 0) runs.push({ ...whole, isLeased: false, keys: 0n, newest: 0n });
-  const sum = (some: readonly Run[]): number => some.reduce((keys, run) => keys + Number(run.keys), 0);
+  if (runs.length === 0) runs.push({ ...whole, isLeased: false, keys: 0, newest: 0n });
+  const sum = (some: readonly Run[]): number => some.reduce((keys, run) => keys + run.keys, 0);
   const permanent = runs.filter(({ isLeased }) => !isLeased);
-  const newest = permanent.reduce((most, run) => (run.newest > most ? run.newest : most), 0n);
+  const newest = permanent.reduce((most, run) => Math.max(most, Number(run.newest)), 0);
   let next = 0;
   const createdIn = ({ to }: Run): string[] => {
     const first = next;
@@ -71,7 +71,8 @@ export async function readGuard(
 function conditionsOf(run: Run, created: readonly string[]): Condition<never>[] {
   const from = bytesOf(run.from);
   const range = compare(run.to === null ? { from } : { from, to: bytesOf(run.to) });
-  if (run.isLeased) return [range.lease("!=", null), ...created.map((key) => compare(bytesOf(key)).modRevision("=", 0n))];
+  if (run.isLeased)
+    return [range.lease("!=", null), ...created.map((key) => compare(bytesOf(key)).modRevision("=", 0n))];
   if (isOneKey(run)) return [range.modRevision("=", run.newest)];
   return [range.count("=", run.keys), range.modRevision("<", run.newest + 1n)];
 }

@@ -9,7 +9,7 @@ import type { BytesKv } from "../cluster/session.ts";
 import { writeLines } from "../commands/range.ts";
 import { INERT_POLICY } from "../import/arrival.ts";
 import type { ConfigFormat } from "../import/config-formats.ts";
-import { typesKeyOf, typesValueOf } from "../import/config-types.ts";
+import { requireNoTypesBelow, typesKeyOf, typesValueOf } from "../import/config-types.ts";
 import type { ArgumentForm } from "../input/keys.ts";
 import type { JointOptions } from "../proposal/joint.ts";
 import { ask } from "../terminal/ask.ts";
@@ -48,7 +48,13 @@ type JudgedPlan = Plan & { readonly forbidden: number };
 type Counts = Record<Change["type"] | "unchanged" | "leased", number> & { readonly forbidden?: number };
 
 /** For a command that does not write as this client. */
-const UNJUDGED: Standing = { forbidden: new Map(), doubtful: new Map(), space: null, party: null, isOwned: () => false };
+const UNJUDGED: Standing = {
+  forbidden: new Map(),
+  doubtful: new Map(),
+  space: null,
+  party: null,
+  isOwned: () => false,
+};
 
 export function keepsNew({ keepNew, allowIncomplete }: RestoreOptions): boolean {
   return keepNew ?? allowIncomplete ?? false;
@@ -120,8 +126,12 @@ async function planAt(kv: BytesKv, given: Restoring, revision: bigint | undefine
   const { values, types } = earlier;
   if (types) {
     const [key, reading] = [typesKeyOf(prefix), { revision: revision || undefined }];
-    const kept = keepsNew(options) ? (await kv.get(key, reading))?.value : undefined;
-    const value = await typesValueOf(kv, { prefix, types, kept }, reading);
+    const present = (await kv.get(key, reading))?.value;
+    const kept = keepsNew(options) ? present : undefined;
+    if (keepsNew(options)) await requireNoTypesBelow(kv, prefix, types);
+    // Without a key of its own, one above the prefix could change what the parties have approved.
+    const isNeeded = types.isNeeded || options.propose === true || present !== undefined;
+    const value = await typesValueOf(kv, { prefix, types: { ...types, isNeeded }, kept }, reading);
     if (value) values.set(latin1(key), value);
   }
   const planning = { keepsNew: keepsNew(options), isConfiguration: types !== undefined, revision };

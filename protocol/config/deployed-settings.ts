@@ -16,6 +16,8 @@ export const DEPTH_MAX = 100;
 export type Setting = readonly [name: string, value: string];
 
 const exceptionSchema = z.strictObject({
+  /** An object at the top of the file. Other folders under the prefix are not the file's, and have no types. */
+  section: z.optional(z.literal(true)),
   /** The text only looks like another type. */
   string: z.optional(z.literal(true)),
   /** The last level of the name, if that is empty or contains a slash. */
@@ -80,31 +82,44 @@ export interface Level {
   readonly content: string | Map<string, Level>;
 }
 
+/** Of the nearest file that was deployed above a prefix. `path` leads from there to the prefix. */
+export interface TypesAbove {
+  readonly exceptions: Exceptions;
+  readonly path: string;
+}
+
 export class DeployedSettings {
   readonly settings: readonly Setting[];
-  readonly #exceptions: Exceptions;
-  readonly #typedFolders = new Set<string>();
+  /** By folder. Only the innermost counts, so nobody who can write above a file can change its meaning. */
+  readonly #exceptions = new Map<string, Exceptions>();
+  readonly #above: TypesAbove | null;
 
-  /** `above` comes from a key above the prefix, if there is one. @throws QuorateError DECODE_FAILED */
-  constructor(stored: readonly Setting[], above: Exceptions | null = null) {
-    this.#exceptions = new Map(above ?? []);
-    if (above) this.#typedFolders.add("");
-    for (const [key, text] of stored.filter(([name]) => isTypesName(name)).sort(([a], [b]) => a.length - b.length)) {
-      const folder = key.slice(0, -TYPES_NAME.length);
-      this.#typedFolders.add(folder);
-      for (const [name, exception] of parseExceptions(key, text)) this.#exceptions.set(folder + name, exception);
-    }
-    // Consul has an empty key for each folder.
-    const isFolder = (name: string): boolean => /(^|\/)$/.test(name) && this.exceptionOf(name).name === undefined;
-    this.settings = stored.filter(([name, text]) => !isTypesName(name) && !(text === "" && isFolder(name)));
+  /** @throws QuorateError DECODE_FAILED */
+  constructor(stored: readonly Setting[], above: TypesAbove | null = null) {
+    this.#above = above;
+    for (const [key, text] of stored.filter(([name]) => isTypesName(name)))
+      this.#exceptions.set(key.slice(0, -TYPES_NAME.length), parseExceptions(key, text));
+    // Consul has an empty key for each folder, here and in `nest`.
+    this.settings = stored.filter(([name, text]) => !isTypesName(name) && name + text !== "");
   }
 
   exceptionOf(name: string): Exception {
-    return this.#exceptions.get(name) ?? {};
+    const [exceptions, local] = this.#placeOf(name);
+    return exceptions?.get(local) ?? {};
   }
 
   hasTypes(name: string): boolean {
-    return folderEnds(name).some((end) => this.#typedFolders.has(name.slice(0, end)));
+    const [exceptions, local] = this.#placeOf(name);
+    if (!exceptions || !local.includes("/")) return exceptions !== undefined;
+    const isSection = (end: number): boolean => end > 0 && exceptions.get(local.slice(0, end - 1))?.section === true;
+    return exceptions.has(local) || folderEnds(local).some(isSection);
+  }
+
+  /** The exceptions that apply to a name, and what they call it. */
+  #placeOf(name: string): [Exceptions | undefined, string] {
+    const end = folderEnds(name).findLast((each) => this.#exceptions.has(name.slice(0, each)));
+    if (end === undefined) return [this.#above?.exceptions, (this.#above?.path ?? "") + name];
+    return [this.#exceptions.get(name.slice(0, end)), name.slice(end)];
   }
 
   jsonOf(name: string, text: string): string {
@@ -117,6 +132,7 @@ export class DeployedSettings {
   nest(): Map<string, Level> {
     const root = new Map<string, Level>();
     for (const [name, text] of this.settings) {
+      if (text === "" && name.endsWith("/") && this.exceptionOf(name).name === undefined) continue;
       let object = root;
       for (const [own, full] of this.#pathOf(name)) {
         const level: Level = object.get(own) ?? { name: full, content: full === name ? text : new Map() };

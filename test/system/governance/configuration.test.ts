@@ -16,7 +16,9 @@ test.skipIf(process.platform !== "linux")(
   { timeout: 300_000 },
   async () => {
     const folder = temporaryFolder();
-    const all = ["alice", "bob", "carol", "dave"].map((name, index) => new Party(name, { folder, index, ownUser: false }));
+    const all = ["alice", "bob", "carol", "dave"].map(
+      (name, index) => new Party(name, { folder, index, ownUser: false }),
+    );
     const [alice, bob, carol, dave] = all as [Party, Party, Party, Party];
     const [file = ""] = blocksOf(GUIDE, "yaml");
     const push = (text: string) => {

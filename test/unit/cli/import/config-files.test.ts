@@ -142,13 +142,9 @@ test.for<[ConfigFormat, string, string]>([
   expect(() => parse(format, file)).toThrow(why);
 });
 
-test.for<[string, string | null]>([
-  ["a: [1]\nb: {}\nc: null", "stored as JSON text: 3 settings (a, b, c)"],
-  ["a:\n  example.com/b: 1", "--nested will take the / in 1 name (example.com/b)"],
-  ["a: # none\nb: 80 #default\nc: '#fff'\nd: #note\n  e: &e\nf: *e\ng: &g {h: 1}", null],
-])("importing the YAML file %j says: %s", ([file, note]) => {
-  const { notes } = parseConfig(utf8(file), { format: "yaml", prefix: EMPTY });
-  expect(notes).toEqual(note === null ? [] : [expect.stringContaining(note)]);
+test("ordinary comments and unused anchors of objects give no note", () => {
+  const file = "a: # none\nb: 80 #default\nc: '#fff'\nd: #note\n  e: &e\nf: *e\ng: &g {h: 1}";
+  expect(parseConfig(utf8(file), { format: "yaml", prefix: EMPTY }).notes).toEqual([]);
 });
 
 test.for([">Zq7x", "|Zq7x", "@Zq7x", "!Zq7x!", "!a!Zq7x", "*Zq7x", "&Zq7x", "#Zq7x", '"\\UZq7x"', "]Zq7x", "'a'Zq7x"])(

@@ -23,7 +23,8 @@ async function deployed() {
   await sdk.put("app/color", "red");
   await sdk.put("app/node", "up", { lease });
   const state = async (): Promise<string> => (await cluster.kv("range --prefix app/ -o json")).out;
-  const others = async (): Promise<string[]> => (await state()).split("\n").filter((line) => !line.includes("color"));
+  const others = async (): Promise<string[]> =>
+    (await state()).split("\n").filter((line) => !/color|kv-types/.test(line));
   return { ...cluster, sdk, lease, state, others, lockName: `job/${lease.id}-1` };
 }
 

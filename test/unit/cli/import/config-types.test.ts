@@ -17,7 +17,7 @@ function stored(format: "json" | "yaml", file: string): [string, string][] {
 }
 
 test("any object comes back from JSON, from each version of YAML, and in the SDK", () => {
-  const name = fc.constantFrom("a", "b/c", "/", "", "1", "no", "x/", "é");
+  const name = fc.constantFrom("a", "b/c", "/r", "", "1", "no", "x/", "é");
   const odd = ["", "1", "1.10", "false", "no", "null", "~", "{}", "[]", "[1, 2]", "0x1F", "2020-01-01", "a: b"];
   const { object } = fc.letrec((tie) => ({
     object: fc.dictionary(name, tie("value"), { maxKeys: 3, noNullPrototype: true }),
@@ -40,7 +40,8 @@ test("any object comes back from JSON, from each version of YAML, and in the SDK
   fc.assert(property, { numRuns: 300, seed: 1 });
 });
 
-const SPELLINGS = "on: no\n404: False\nmode: 0755\nday: 2020-01-01\nnone:\nhex: 0x1F\nall: [yes, 1e3, .5, True, {80: ~}]\n";
+const SPELLINGS =
+  "on: no\n404: False\nmode: 0755\nday: 2020-01-01\nnone:\nhex: 0x1F\nall: [yes, 1e3, .5, True, {80: ~}]\n";
 
 test.for(["1.1", "1.2"] as const)("YAML %s reads an export as it reads the file", (version) => {
   const exported = writeYaml(new DeployedSettings(stored("yaml", SPELLINGS)), true);
@@ -88,13 +89,20 @@ test.for(["import", "restore --keep-new --yes"])("%s keeps the types of the sett
   await kv(`${verb} - --format yaml --prefix app/`, "b: 2\n");
   await kv(`${verb} - --format env --prefix app/`, "d=4\n");
   await kv(`${verb} - --format env --prefix app/inner/`, "e=5\n");
+  const refused = { code: 2, err: expect.stringContaining("app/inner/ has a file of its own") };
+  expect(await kv(`${verb} - --format yaml --prefix app/`, "inner: {e: 6}\n")).toMatchObject(refused);
   expect(await exported("app/")).toEqual({ a: "1", b: 2, c: 3, d: "4", inner: { e: "5" } });
 });
 
 test("keys without types export as strings, without Consul's folders, until a deploy", async () => {
   const { kv, exported } = cluster();
   const keys = { "app/": "", "app/db/": "", "app/db/port": "80", "app/db/hosts": '["a"]' };
-  await kv("import -", Object.entries(keys).map(([key, value]) => `${JSON.stringify({ key, value })}\n`).join(""));
+  await kv(
+    "import -",
+    Object.entries(keys)
+      .map(([key, value]) => `${JSON.stringify({ key, value })}\n`)
+      .join(""),
+  );
   expect(await exported("app/")).toEqual({ db: { port: "80", hosts: ["a"] } });
   await kv("restore - --format yaml --prefix app/ --yes", "db: {port: 80}\n");
   expect(await exported("app/")).toEqual({ db: { port: 80 } });
@@ -104,4 +112,14 @@ test("a file of strings needs no further key", async () => {
   const { kv, listed } = cluster();
   await kv("restore - --format env --prefix app/ --yes", "PORT=80\n");
   expect(await listed()).toBe("app/PORT\t80\n");
+});
+
+test("a key above a prefix changes neither its file nor keys from before", async () => {
+  const { kv, exported } = cluster();
+  await kv("put old/port 80");
+  await kv("restore - --format yaml --prefix app/ --yes", "open: false\n");
+  await kv("import - --format yaml", "limit: 1\n");
+  expect(await exported("old/")).toEqual({ port: "80" });
+  await kv('put .kv-types [["app",{"section":true}],["app/open",{"string":true}]]');
+  expect(await exported("app/")).toEqual({ open: false });
 });
