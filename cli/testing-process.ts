@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { invalidArgument, QuorateError } from "../protocol/base/errors.ts";
 import { REPLICAS_MAX } from "../protocol/base/limits.ts";
+import { PARTIES_MAX } from "../protocol/governance/charter.ts";
 import { loadServerConfig, type ServerConfig } from "../server/config.ts";
 import { kvService, Replica } from "../server/index.ts";
 import type { DriverLogger } from "../server/ports/logger.ts";
@@ -16,23 +17,39 @@ import { STOP_GRACE_MS } from "./local/replica-process.ts";
 import { inScratchFolder } from "./local/scratch-folder.ts";
 import type { TestAnswer, TestRequest } from "./local/test-requests.ts";
 import { writeCluster } from "./local/write-cluster.ts";
+import { foundLocally } from "./party/found-locally.ts";
 
 const READY_MS_MAX = 60_000;
 
 const configs = new Map<number, ServerConfig>();
 const running = new Map<number, Replica>();
 
-async function create(directory: string, { replicas, clients }: TestRequest & { type: "create" }): Promise<void> {
+/** Returns the replicas' folders, by id. */
+async function create(directory: string, { replicas, clients }: TestRequest & { type: "create" }): Promise<string[]> {
   if (!Number.isInteger(replicas) || replicas < 1 || replicas > REPLICAS_MAX)
     throw invalidArgument(`replicas must be an integer from 1 to ${REPLICAS_MAX}`);
-  if (clients !== "open" && clients !== "listed") throw invalidArgument('clients must be "open" or "listed"');
+  if (clients !== "open" && clients !== "listed")
+    throw invalidArgument('without parties, clients must be "open" or "listed"');
   const basePort = await freeBasePort(replicas);
   await writeCluster({ directory, replicas, clients, basePort, hosts: [HOST], signedRequests: false });
+  return Array.from({ length: replicas }, (_, id) => join(directory, `replica-${id}`));
+}
+
+function found(directory: string, { parties, clients }: TestRequest & { type: "found" }): Promise<string[]> {
+  const areNames = Array.isArray(parties) && parties.every((name) => typeof name === "string");
+  if (!areNames || parties.length < 1 || parties.length > PARTIES_MAX || new Set(parties).size < parties.length)
+    throw invalidArgument(`parties must be a list of 1 to ${PARTIES_MAX} different names`);
+  if (clients !== "own" && clients !== "all" && clients !== "none" && clients !== "open")
+    throw invalidArgument('with parties, clients must be "own", "all", "none" or "open"');
+  return foundLocally(directory, parties, clients);
+}
+
+async function startAll(folders: readonly string[]): Promise<void> {
   // The developer's variables are meant for other replicas, and parallel test files already use all cores.
   const env = { QUORATE_WORKERS: "0" };
-  for (let id = 0; id < replicas; id++)
-    configs.set(id, loadServerConfig(join(directory, `replica-${id}`, "node.yaml"), { env }));
+  for (const [id, folder] of folders.entries()) configs.set(id, loadServerConfig(join(folder, "node.yaml"), { env }));
   for (const config of configs.values()) await start(config);
+  await waitUntilReady();
 }
 
 function logTo(file: string): DriverLogger {
@@ -65,7 +82,8 @@ async function waitUntilReady(): Promise<void> {
 }
 
 async function perform(directory: string, request: TestRequest): Promise<void> {
-  if (request.type === "create") return await create(directory, request).then(waitUntilReady);
+  if (request.type === "create") return await startAll(await create(directory, request));
+  if (request.type === "found") return await startAll(await found(directory, request));
   const config = configs.get(request.id);
   if (!config) throw invalidArgument(`the id of a replica must be an integer from 0 to ${configs.size - 1}`);
   if (request.type === "stop") {

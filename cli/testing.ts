@@ -27,25 +27,58 @@ import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { withAnySignal } from "../client/base/cancelling.ts";
-import { checkOptions } from "../client/base/options.ts";
-import { type ConnectOptions, connect, type Kv, QuorateError } from "../client/index.ts";
+import { checkOptions, invalidCall, isRecord, type Known } from "../client/base/options.ts";
+import {
+  type ChangeOptions,
+  type ConnectOptions,
+  connect,
+  connectGovernance,
+  type Key,
+  type Kv,
+  type ProposedChange,
+  QuorateError,
+  type RuleKind,
+} from "../client/index.ts";
 import { exitText, programCommand, siblingProgram } from "./local/replica-process.ts";
 import type { TestAnswer, TestRequest } from "./local/test-requests.ts";
 
+/** The rule for a prefix, as `kv rule set` takes it. */
+export interface TestRule {
+  readonly prefix: Key;
+  readonly kind: RuleKind;
+  /** Every party's main client may read and write the prefix without a grant. */
+  readonly shared?: boolean | undefined;
+}
+
 /** Options of `startTestCluster()`. */
 export interface TestClusterOptions {
-  /** 4 by default, of which one may be down. A single replica starts faster. */
+  /** 4 by default, of which one may be down. A single replica starts faster. Omit it with `parties`. */
   readonly replicas?: number | undefined;
   /**
-   * With "listed", the default, keys other than `client.key` need a grant. With "open", every key may do everything.
+   * The names of the parties that found the cluster, as with `kv party found`. Each has one replica, whose id is its
+   * place in alphabetical order. With fewer than four, none may be down.
    */
-  readonly clients?: "open" | "listed" | undefined;
+  readonly parties?: readonly string[] | undefined;
+  /**
+   * With "listed", the default, keys other than `client.key` need a grant. With "open", every key may do everything.
+   * With `parties`, the default is "own": a party's client reads everything, and writes under `NAME/`. It writes
+   * everything with "all", and has no rights with "none".
+   */
+  readonly clients?: "open" | "listed" | "own" | "all" | "none" | undefined;
+  /** The rules that are in force from the start. */
+  readonly rules?: readonly TestRule[] | undefined;
+  /** The parties' quotas in bytes, by name; `"*"` is the default quota. Without one, a party may store any amount. */
+  readonly quotas?: Readonly<Record<string, number>> | undefined;
 }
+
+const OPTIONS: Known<TestClusterOptions> = { replicas: true, parties: true, clients: true, rules: true, quotas: true };
+const SETUP_TIMEOUT_MS = 60_000;
 
 /** A running cluster. `await using` stops it. */
 export interface TestCluster extends AsyncDisposable {
   /**
    * Has the files that `kv init` writes, such as `client.key` and `admin.key`, and the logs in `replica-N/server.log`.
+   * With parties, it has a folder for each, with that party's files and `server.log`.
    */
   readonly directory: string;
   /** The path of `cluster.json`, for the `cluster` option of `connect`. */
@@ -54,8 +87,16 @@ export interface TestCluster extends AsyncDisposable {
   readonly env: { readonly KV_CLUSTER: string; readonly KV_IDENTITY: string };
   /**
    * Opens a connection, which `stop` closes, even while it still waits for a quorum. It takes the options of `connect`.
+   * With parties, its default key is the first party's.
    */
   connect<T = string>(options?: Omit<ConnectOptions<T>, "cluster">): Promise<Kv<T>>;
+  /** Like `connect`, as the party's main client. */
+  connectAs<T = string>(party: string, options?: Omit<ConnectOptions<T>, "cluster" | "identity">): Promise<Kv<T>>;
+  /**
+   * Proposes a change, such as a write under a `joint` rule or a grant, and lets the administrators approve it until it
+   * is done. It takes the changes of `Governance.propose`, and throws its errors.
+   */
+  approve(change: ProposedChange, options?: ChangeOptions): Promise<void>;
   /** Stops a replica, which keeps its data and its ports. Ids begin at 0, which is the first leader. */
   stopReplica(id: number): Promise<void>;
   /** Starts a stopped replica. If a quorum is then running, it waits until the replica votes. */
@@ -65,8 +106,9 @@ export interface TestCluster extends AsyncDisposable {
 }
 
 /**
- * Starts a new, empty cluster, and resolves when all its replicas vote.
- * @throws QuorateError INVALID_ARGUMENT, PORT_IN_USE; TIMEOUT after a minute; CLOSED if the cluster's process exits
+ * Starts a new, empty cluster, and resolves when all its replicas vote and its rules and quotas are in force.
+ * @throws QuorateError INVALID_ARGUMENT, PORT_IN_USE; REFUSED for a rule or quota; TIMEOUT after a minute; CLOSED if
+ *   the cluster's process exits
  * @example
  * ```ts
  * await using cluster = await startTestCluster();
@@ -74,14 +116,22 @@ export interface TestCluster extends AsyncDisposable {
  * ```
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  checkOptions("startTestCluster", options, { replicas: true, clients: true });
-  const { replicas = 4, clients = "listed" } = options;
+  checkOptions("startTestCluster", options, OPTIONS);
+  const { parties, replicas = 4, clients = parties ? "own" : "listed" } = options;
+  if (parties && options.replicas !== undefined)
+    throw invalidCall("startTestCluster", "takes either replicas or parties, because each party has one replica");
+  const policy = policyOf(options);
   const { ask, end } = startProcess();
-  const directory = await ask({ type: "create", replicas, clients }).catch(async (error: unknown) => {
+  const request: TestRequest = parties ? { type: "found", parties, clients } : { type: "create", replicas, clients };
+  const directory = await ask(request).catch(async (error: unknown) => {
     await end();
     throw error;
   });
-  const clusterFile = join(directory, "cluster.json");
+  const folders = new Map(parties?.map((name) => [name, join(directory, name)]));
+  const [home = directory, ...otherHomes] = folders.values();
+  const clusterFile = join(home, "cluster.json");
+  const administrators = [home, ...otherHomes].map((folder) => join(folder, "admin.key"));
+  let approvals: Promise<unknown> = Promise.resolve();
   const connections: Promise<{ close(): Promise<unknown> }>[] = [];
   let stopped: Promise<void> | undefined;
   const stopping = new AbortController();
@@ -93,10 +143,10 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
     rmSync(dirname(directory), { recursive: true, force: true });
   };
   const stop = (): Promise<void> => (stopped ??= release());
-  return {
+  const cluster: TestCluster = {
     directory,
     clusterFile,
-    env: { KV_CLUSTER: clusterFile, KV_IDENTITY: join(directory, "client.key") },
+    env: { KV_CLUSTER: clusterFile, KV_IDENTITY: join(home, "client.key") },
     async connect<T>(own?: Omit<ConnectOptions<T>, "cluster">): Promise<Kv<T>> {
       if (stopped) throw hasStopped();
       const connection = withAnySignal([own?.signal, stopping.signal], (signal) =>
@@ -105,11 +155,70 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
       connections.push(connection);
       return await connection.catch((error: unknown) => Promise.reject(stopped ? hasStopped() : error));
     },
+    async connectAs(party, own) {
+      const folder = folders.get(party);
+      if (!folder) throw unknownParty("connectAs", party, parties);
+      if (own && Reflect.get(own, "identity") !== undefined)
+        throw invalidCall("connectAs", "uses the party's key; for another identity, use connect()");
+      return await cluster.connect({ ...own, identity: join(folder, "client.key") });
+    },
+    async approve(change, own = {}) {
+      checkOptions("approve", own, { force: true, signal: true, timeoutMs: true });
+      // One at a time, because a finished proposal can void the pending ones.
+      const approved = approvals.then(() => {
+        if (stopped) throw hasStopped();
+        return withAnySignal([own.signal, stopping.signal], (signal) =>
+          approveByAll(clusterFile, administrators, change, { ...own, signal }),
+        );
+      });
+      approvals = approved.catch(() => undefined);
+      await approved.catch((error: unknown) => Promise.reject(stopped ? hasStopped() : error));
+    },
     stopReplica: async (id) => void (await ask({ type: "stop", id })),
     startReplica: async (id) => void (await ask({ type: "start", id })),
     stop,
     [Symbol.asyncDispose]: stop,
   };
+  try {
+    for (const change of policy) await cluster.approve(change, { timeoutMs: SETUP_TIMEOUT_MS });
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return cluster;
+}
+
+function policyOf({ parties, rules = [], quotas = {} }: TestClusterOptions): ProposedChange[] {
+  if (!Array.isArray(rules) || !isRecord(quotas))
+    throw invalidCall("startTestCluster", "expects a list as rules, and an object as quotas");
+  const ofQuotas = Object.entries(quotas).map(([party, bytes]): ProposedChange => {
+    if (party !== "*" && !parties?.includes?.(party)) throw unknownParty("startTestCluster", party, parties);
+    return { type: "quota", party, bytes };
+  });
+  return [...rules.map((rule: TestRule): ProposedChange => ({ ...rule, type: "rule" })), ...ofQuotas];
+}
+
+function unknownParty(call: string, party: string, parties: readonly string[] | undefined): QuorateError {
+  const known = parties ? `the parties are ${parties}` : "start the cluster with the option parties";
+  return invalidCall(call, `does not know the party ${JSON.stringify(party)}; ${known}`);
+}
+
+/** Keeps no connection open, because that would keep the process of a test alive that forgets its cluster. */
+async function approveByAll(
+  cluster: string,
+  administrators: readonly string[],
+  change: ProposedChange,
+  options: ChangeOptions,
+): Promise<void> {
+  let id: string | undefined;
+  for (const identity of administrators) {
+    const governance = await connectGovernance({ cluster, identity, timeoutMs: options.timeoutMs });
+    const approval = id ? governance.approve(id, options) : governance.propose(change, options);
+    const proposal = await approval.finally(() => governance.close());
+    if (proposal.state === "done") return;
+    id = proposal.id;
+  }
+  throw new QuorateError("REFUSED", `the founding administrators cannot finish proposal ${id}`);
 }
 
 function hasStopped(): QuorateError {

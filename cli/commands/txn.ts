@@ -39,6 +39,7 @@ after it. All changes get one revision, or nothing is changed. Exit code 4 if a 
   if KEY value = VALUE                    or: != < >
   if KEY modRevision < 12                 or: createRevision, version
   if KEY lease = ID                       or: none
+  if --prefix P count < 5                 the number of keys
   put KEY VALUE                           --ttl 10m or --lease ID; --keep-ttl, as for kv put
   get KEY                                 --revision R
   delete KEY                              or: --prefix P

@@ -121,7 +121,7 @@ function operationOf(fields: Fields, lines: ReadonlyMap<unknown, number>, at: st
   }
 }
 
-const TARGETS = ["value", "createRevision", "modRevision", "version", "lease"] as const;
+const TARGETS = ["value", "createRevision", "modRevision", "version", "lease", "count"] as const;
 
 function conditionOf(fields: Fields): Condition<Uint8Array> {
   onlyKnown(fields, CONDITION);
@@ -144,6 +144,7 @@ function conditionOf(fields: Fields): Condition<Uint8Array> {
   }
   const how = relation as Relation;
   if (target === "value") return of.value(how, part(fields, "operand"));
+  if (target === "count") return of.count(how, Number(numberIn(fields.operand, "operand")));
   if (target !== "lease") {
     return of[target as "createRevision" | "modRevision" | "version"](how, numberIn(fields.operand, "operand"));
   }

@@ -17,8 +17,8 @@ import type { LeaseId } from "../base/lease.ts";
 export type Relation = (typeof RELATIONS)[number];
 
 /**
- * A condition of a transaction, created by `compare`. On a range it must hold for each key. For an absent key or an
- * empty range, revisions and versions count as 0n, and a condition on the value is false.
+ * A condition of a transaction, created by `compare`. On a range it must hold for each key, except for `count`. For an
+ * absent key or an empty range, revisions and versions count as 0n, and a condition on the value is false.
  */
 export type Condition<T> = {
   readonly of: Key | Bounds;
@@ -28,6 +28,7 @@ export type Condition<T> = {
 } & (
   | { readonly target: "value"; readonly operand: T }
   | { readonly target: "createRevision" | "modRevision" | "version"; readonly operand: bigint }
+  | { readonly target: "count"; readonly operand: number }
   | { readonly target: "lease"; readonly operand: LeaseId | null }
 );
 

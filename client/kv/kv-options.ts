@@ -26,7 +26,7 @@ import type { WatchOptions } from "../commands/watch-types.ts";
 import type { LockOptions } from "../locking/lock.ts";
 import type { ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { AddClientOptions } from "./party-types.ts";
-import type { TransactOptions, TransactPutOptions } from "./transact-types.ts";
+import type { TransactOptions, TransactPutOptions, TransactRangeOptions } from "./transact-types.ts";
 
 const BOUNDS: Known<Bounds> = { prefix: true, from: true, to: true };
 const READ: Known<ReadOptions> = { ...CALL, consistency: true, ordered: true };
@@ -40,6 +40,7 @@ const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, ...EXPIRY };
 const UPDATE: Known<UpdateOptions> = { ...CALL, ...EXPIRY };
 const TRANSACT: Known<TransactOptions> = { ...WRITE, if: true };
 const TX_PUT: Known<TransactPutOptions> = { ...EXPIRY, ifAbsent: true, ifRevision: true };
+const TX_RANGE: Known<TransactRangeOptions> = { ...BOUNDS, limit: true, reverse: true };
 const CAS: Known<CasOptions<unknown>> = { ...WRITE, expect: true, value: true, ...EXPIRY };
 const COUNT: Known<CountOptions> = { ...PAST, ...BOUNDS };
 const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true, ...ENTRY } as const;
@@ -105,6 +106,8 @@ const OPTIONS = {
   update: UPDATE,
   transact: TRANSACT,
   "tx.put": TX_PUT,
+  "tx.range": TX_RANGE,
+  "tx.count": BOUNDS,
   page: PAGE,
   range: SCAN,
   count: COUNT,

@@ -256,15 +256,15 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Runs a function as a serializable transaction, and returns its result. Through `tx` it reads and writes keys of any
    * namespaces of this connection; other calls are not part of the transaction. All writes take effect at one revision,
-   * and only if no key that it read has changed. Otherwise the function runs again, until it succeeds or `timeoutMs`
+   * and only if nothing that it read has changed. Otherwise the function runs again, until it succeeds or `timeoutMs`
    * expires, so it should have no other effects. If it throws, nothing is written. Reads are always linearizable. There
    * is no overall timeout by default.
    * @throws ConflictError CONFLICT when a condition of `tx.put` is false, or one of the option `if`, even if there are
    *   no writes.
    * @throws UnknownOutcomeError: as for `put`, and never retried. The transaction has committed if the `result` that
    *   `outcome()` returns has `succeeded: true`.
-   * @throws QuorateError TXN_TOO_LARGE (above 1,024 reads and conditions, 1,024 writes, or 2 MiB), and
-   *   the errors of `get` and `put`
+   * @throws QuorateError TXN_TOO_LARGE (above 1,024 reads and conditions, 10,000 keys of ranges, 1,024 writes, or
+   *   2 MiB), and the errors of `get` and `put`
    * @example
    * ```ts
    * const stock = kv.namespace("stock/").withCodec(json<number>());

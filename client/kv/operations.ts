@@ -30,6 +30,8 @@ export interface Comparable {
   version(relation: Relation, version: bigint): Condition<never>;
   /** Compares the key's lease. Null means no lease. */
   lease(relation: "=" | "!=", lease: Lease | LeaseId | null): Condition<never>;
+  /** Compares the number of keys in the range. */
+  count(relation: Relation, count: number): Condition<never>;
   /** This condition is true if the key exists, or if the range has a key. */
   exists(): Condition<never>;
   /** This condition is true if the key is absent, or if the range is empty. */
@@ -42,6 +44,7 @@ export interface Comparable {
  * ```ts
  * const isFree = compare("seat/12").missing();
  * const nothingNewer = compare({ prefix: "orders/" }).modRevision("<", 1_000n);
+ * const hasRoom = compare({ prefix: "seat/" }).count("<", 5);
  * const isRed = compare("color").value("=", "red");
  * ```
  */
@@ -66,6 +69,7 @@ export function compare(of: Key | Bounds): Comparable {
       relation,
       operand: typeof lease === "object" && lease !== null ? lease.id : lease,
     }),
+    count: (relation, operand) => ({ of: own, target: "count", relation, operand }),
     exists(surplus?: unknown) {
       checkSurplus("exists", surplus, "the opposite is missing()");
       return number("createRevision")(">", 0n);

@@ -1,6 +1,6 @@
 /** The public types of `Kv.transact`. */
 
-import type { Entry, ExpiryOptions, Key, WriteOptions, Written } from "../base/kv-types.ts";
+import type { Bounds, Entry, ExpiryOptions, Key, WriteOptions, Written } from "../base/kv-types.ts";
 import type { Condition } from "../commands/txn-types.ts";
 
 /** A `Kv<T>` of the transaction's connection: the connection itself, or a result of `namespace` or `withCodec`. */
@@ -19,6 +19,23 @@ export interface TransactPutOptions extends ExpiryOptions {
   readonly ifAbsent?: boolean | undefined;
 }
 
+/** Options of `Transaction.range`. Without bounds, it reads the whole namespace. */
+export interface TransactRangeOptions extends Bounds {
+  /** The maximum number of entries. Changes of keys beyond those that were read cause no conflict. */
+  readonly limit?: number | undefined;
+  /** Begin with the last key. */
+  readonly reverse?: boolean | undefined;
+}
+
+/** An entry of `Transaction.range`. It has no revisions, because the transaction's own writes have none yet. */
+export interface TransactEntry<T> {
+  /** The key as text, without the prefix of the namespace. */
+  readonly key: string;
+  /** The same key, also if it is not UTF-8. */
+  readonly keyBytes: Uint8Array;
+  readonly value: T;
+}
+
 /**
  * The argument of the function that `Kv.transact` runs. Each method takes the `Kv` whose prefix and codec apply. Once
  * the function has ended, they fail with INVALID_ARGUMENT.
@@ -31,6 +48,17 @@ export interface Transaction {
    * fails with INVALID_ARGUMENT.
    */
   get<T>(namespace: Namespace<T>, key: Key): Promise<T | null>;
+  /**
+   * Returns the entries of a range, sorted by key, under the rules of `get`. The function runs again if a key in the
+   * range is created, changed or deleted before the commit. A transaction with writes or conditions can read 10,000
+   * keys of ranges.
+   */
+  range<T>(namespace: Namespace<T>, options?: TransactRangeOptions): Promise<TransactEntry<T>[]>;
+  /**
+   * Returns the number of keys in a range, under the rules of `get`. The function runs again if that number is another
+   * at the commit, so changed values cause no conflict. Keys in the range that it has already written count as read.
+   */
+  count<T>(namespace: Namespace<T>, bounds?: Bounds): Promise<number>;
   /**
    * Writes the key when the transaction commits. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. With
    * `keepTtl`, the value counts twice toward the transaction's size.

@@ -3,15 +3,16 @@
  * transactions"). Invariants:
  * 1. An attempt sees one revision, which was the newest at some time during the attempt, and its own writes.
  * 2. Its writes are sent in one command, and only after its function has returned with all reads answered.
- * 3. That command succeeds only if every key that was read is unchanged, and the caller's conditions are true.
+ * 3. That command succeeds only if every key, range and count that was read is unchanged, and the caller's conditions
+ *    are true. It evaluates the comparisons of the reads at most once, so they can use the replicas' whole limit.
  * 4. Another attempt begins only if this one certainly wrote nothing.
  * 5. After `timeoutMs` or an abort, no such command is submitted, and none is sent once the call has ended. A function
  *    that still runs is left to end by itself, but its reads fail.
  */
 
-import { EMPTY, latin1 } from "../../protocol/base/bytes.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
 import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
-import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
+import { TXN_COMPARED_KEYS_MAX, TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, encodeStoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
 import { timeoutOf } from "../base/arguments.ts";
@@ -26,7 +27,8 @@ import { retryOnConflict } from "./optimistic-retry.ts";
 import { ReadSet, type RevisionCondition } from "./read-set.ts";
 import type { Transaction, TransactOptions } from "./transact-types.ts";
 import { comparisonOf } from "./transaction.ts";
-import { type Attempt, type FindScope, runAttempt } from "./tx-object.ts";
+import { type FindScope, runAttempt } from "./tx-object.ts";
+import type { Attempt } from "./tx-ranges.ts";
 import { WriteSet } from "./write-set.ts";
 
 /** What all attempts of a call share. */
@@ -91,7 +93,7 @@ function unlessEnded<R>(budget: CallBudget, reads: ReadSet, work: () => Promise<
   });
 }
 
-/** Returns false if a key that was read has changed. */
+/** Returns false if something that was read has changed. */
 async function commit<T>(
   { commands, scope, expiring }: KvParts<T>,
   { reads, writes }: Attempt,
@@ -105,16 +107,22 @@ async function commit<T>(
     if (!budget.allowsWrite) throw budget.timedOut({ outcome: "not-sent" });
   };
   requireTime();
-  const unchanged = reads.unchanged.map((each) => comparisonOf(scope, each));
+  const unchanged = [...reads.unchanged.map((each) => comparisonOf(scope, each)), ...reads.unchangedRanges];
   const ofPuts = reads.withoutImplied(writes.conditions);
-  const conditions = [...unchanged, ...required, ...ofPuts.map((each) => comparisonOf(scope, each))];
+  const putsHold = ofPuts.map((each) => comparisonOf(scope, each));
+  // Replicas stop at the first false one, so `unchanged` is evaluated either here or in the failure branch.
+  const conditions = [...required, ...putsHold, ...unchanged];
+  if (reads.comparedKeys > TXN_COMPARED_KEYS_MAX) {
+    const has = `${reads.comparedKeys} keys with tx.range(); the limit is ${TXN_COMPARED_KEYS_MAX}`;
+    throw tooLarge(`the transaction has read ${has}, so narrow the range, set a limit, or use tx.count()`);
+  }
   if (Math.max(conditions.length, drafts.length) > TXN_LIST_MAX) {
     const has = `${conditions.length} reads and conditions, and ${drafts.length} writes`;
     throw tooLarge(`the transaction has ${has}; the limit for each is ${TXN_LIST_MAX}`);
   }
   // The failure branch tells a false condition from a conflict. So `succeeded` means committed, also in `Kv.outcome`.
-  const checks = ofPuts.length > 0 ? [required, unchanged] : required.length > 0 ? [required] : [];
-  const failure = checks.map((each) => encodeStoreCommand({ type: "txn", conditions: each, success: [], failure: [] }));
+  const ofRequired = required.length + ofPuts.length > 0 ? [check(required)] : [];
+  const failure = ofPuts.length > 0 ? [...ofRequired, check(putsHold, [check(unchanged)])] : ofRequired;
   const command: Draft = (leaseFor) => {
     // Getting the leases for TTLs may have used up the time.
     requireTime();
@@ -124,14 +132,13 @@ async function commit<T>(
   const decode = (result: StoreResult): boolean => {
     const { succeeded, revision, results } = expected("txn")(result);
     if (succeeded) return true;
-    const [isRequiredTrue = true, isUnchanged = false] = checks.map(
-      (_, at) => expected("txn")(readResult(results[at] ?? EMPTY)).succeeded,
-    );
+    const [requiredCheck, putsCheck] = results.map(checkedOf);
+    const [readsCheck] = putsCheck?.results.map(checkedOf) ?? [];
     const conflict = (what: string): ConflictError =>
       new ConflictError(BigInt(revision), `${what} is false; nothing was written`);
-    if (!isRequiredTrue) throw conflict("a condition of the transaction");
+    if (requiredCheck && !requiredCheck.succeeded) throw conflict("a condition of the transaction");
     // A put's key or condition may follow from an outdated read, and be right in the next attempt.
-    if (isUnchanged) throw conflict(`the condition of tx.put() for ${keysText(ofPuts)}`);
+    if (readsCheck?.succeeded) throw conflict(`the condition of tx.put() for ${keysText(ofPuts)}`);
     return false;
   };
   try {
@@ -144,6 +151,13 @@ async function commit<T>(
     throw hasCode(error, "REQUEST_TOO_LARGE") ? tooLarge(`the transaction is too large: ${error.message}`) : error;
   }
 }
+
+/** A nested transaction that only reports whether its conditions are true. */
+function check(conditions: Comparison[], failure: Uint8Array[] = []): Uint8Array {
+  return encodeStoreCommand({ type: "txn", conditions, success: [], failure });
+}
+
+const checkedOf = (result: Uint8Array) => expected("txn")(readResult(result));
 
 function keysText(conditions: readonly RevisionCondition[]): string {
   const named = conditions.slice(0, NAMED_KEYS_MAX).map(({ of }) => keyText(latin1(of)));

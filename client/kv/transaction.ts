@@ -12,6 +12,7 @@ import {
   type Comparison,
   decodeStoreResult,
   encodeStoreCommand,
+  KEY_COUNT_TARGET,
   RELATIONS,
   type StoreResult,
   TARGETS,
@@ -243,7 +244,7 @@ function commandOf<T>(scope: Scope<T>, operation: Exclude<Operation<T>, { type: 
 export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Comparison {
   if (Array.isArray(condition))
     throw new QuorateError("INVALID_ARGUMENT", "an array is not a condition; spread it, as in if(...conditions)");
-  const target = TARGETS.indexOf(condition?.target);
+  const target = condition?.target === "count" ? KEY_COUNT_TARGET : TARGETS.indexOf(condition?.target);
   const relation = RELATIONS.indexOf(condition?.relation);
   if (target < 0 || relation < 0) {
     throw new QuorateError(
@@ -260,6 +261,10 @@ export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Compa
       return { ...compared, bytes: valueBytes(scope.codec.encode(condition.operand)) };
     case "lease":
       return { ...compared, bytes: condition.operand === null ? EMPTY : leaseIdOf(condition.operand) };
+    case "count":
+      if (!Number.isSafeInteger(condition.operand) || condition.operand < 0)
+        throw invalidCall("compare", "expects a non-negative integer for count(), such as 5");
+      return { ...compared, number: condition.operand };
     default:
       return { ...compared, number: numberOf(condition.operand) };
   }

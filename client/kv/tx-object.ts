@@ -1,6 +1,6 @@
 /** The `tx` that the function of `Kv.transact` gets. It fills an attempt's sets, and notices reads without `await`. */
 
-import { latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { invalidArgument } from "../../protocol/base/errors.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { textOfKey } from "../base/arguments.ts";
@@ -10,17 +10,11 @@ import { checkSurplus } from "../base/options.ts";
 import type { Clock } from "../base/ports.ts";
 import type { Scope } from "../commands/scope.ts";
 import { checkCall } from "./kv-options.ts";
-import type { ReadSet } from "./read-set.ts";
-import type { Namespace, Transaction } from "./transact-types.ts";
-import type { WriteSet } from "./write-set.ts";
+import type { Namespace, TransactEntry, Transaction } from "./transact-types.ts";
+import { type Attempt, countIn, entriesIn } from "./tx-ranges.ts";
 
 /** Returns null for anything but a `Kv` of the transaction's connection. */
 export type FindScope = <T>(namespace: Namespace<T>) => Scope<T> | null;
-
-export interface Attempt {
-  readonly reads: ReadSet;
-  readonly writes: WriteSet;
-}
 
 /**
  * A promise that knows whether anybody has asked for its result. `await` calls `then` only on a subclass. The codecs
@@ -55,13 +49,14 @@ class WatchedRead<T> extends Promise<T> {
 /** Runs the caller's function with a `tx` that works only until the function ends. */
 export async function runAttempt<R>(
   clock: Clock,
-  { reads, writes }: Attempt,
+  attempt: Attempt,
   findScope: FindScope,
   run: (tx: Transaction) => R | Promise<R>,
 ): Promise<R> {
+  const { reads, writes } = attempt;
   let isOpen = true;
   let pending = 0;
-  const results: { readonly key: Key; readonly value: WatchedRead<unknown> }[] = [];
+  const results: { readonly call: string; readonly value: WatchedRead<unknown> }[] = [];
   const storedValues = new Map<string, Uint8Array | null>();
   const requireScope = <T>(namespace: Namespace<T>): Scope<T> => {
     if (!isOpen)
@@ -70,17 +65,10 @@ export async function runAttempt<R>(
     if (scope) return scope;
     throw invalidArgument('the first argument must be a Kv of the transaction\'s connection, as in tx.get(kv, "key")');
   };
-  const read = async <T>(namespace: Namespace<T>, key: Key): Promise<T | null> => {
-    const scope = requireScope(namespace);
-    const whole = scope.key(key);
-    const written = writes.find(whole);
+  const counted = async <V>(reading: Promise<V>): Promise<V> => {
     pending++;
     try {
-      const stored = await (written ? written.value : reads.read(whole));
-      // A copy, because a codec may decode in place.
-      const value = stored && scope.decode(textOfKey(scope.seen(whole)), new Uint8Array(stored));
-      if (!written) storedValues.set(latin1(whole), stored);
-      return value;
+      return await reading;
     } finally {
       // Each read ends in its own pass of the event loop, even of a known key. So the code that awaits it has either
       // run before the function returns, or the read is still pending. Otherwise a forgotten await could commit half of
@@ -89,15 +77,45 @@ export async function runAttempt<R>(
       pending--;
     }
   };
+  const watched = <V>(call: string, read: () => Promise<V>): Promise<V> => {
+    if (!isOpen) return read();
+    const value = new WatchedRead<V>((resolve, reject) => counted(read()).then(resolve, reject));
+    // If several reads fail together, the function awaits only the first.
+    value.ignoreFailure();
+    results.push({ call, value });
+    return value;
+  };
   const tx: Transaction = {
-    get<T>(namespace: Namespace<T>, key: Key, surplus?: unknown): Promise<T | null> {
+    get(namespace, key, surplus?: unknown) {
       checkSurplus("tx.get", surplus, "pass options to transact()");
-      if (!isOpen) return read(namespace, key);
-      const value = new WatchedRead<T | null>((resolve, reject) => read(namespace, key).then(resolve, reject));
-      // If several reads fail together, the function awaits only the first.
-      value.ignoreFailure();
-      results.push({ key, value });
-      return value;
+      return watched(`tx.get() of ${shown(key)}`, async () => {
+        const scope = requireScope(namespace);
+        const whole = scope.key(key);
+        const name = latin1(whole);
+        const written = writes.find(whole);
+        const stored = written ? written.value : await reads.read(name);
+        const value = stored && decoded(scope, name, stored).value;
+        if (!written) storedValues.set(name, stored);
+        return value;
+      });
+    },
+    range(namespace, options = {}, surplus?: unknown) {
+      return watched("tx.range()", async () => {
+        const scope = requireScope(namespace);
+        checkCall("tx.range", options, surplus);
+        return (await entriesIn(attempt, scope, options)).map(({ name, value, isStored }) => {
+          const entry = decoded(scope, name, value);
+          if (isStored) storedValues.set(name, value);
+          return entry;
+        });
+      });
+    },
+    count(namespace, bounds = {}, surplus?: unknown) {
+      return watched("tx.count()", async () => {
+        const scope = requireScope(namespace);
+        checkCall("tx.count", bounds, surplus);
+        return await countIn(attempt, scope, bounds);
+      });
     },
     put(namespace, key, value, options = {}) {
       checkCall("tx.put", options);
@@ -117,17 +135,25 @@ export async function runAttempt<R>(
     // A key whose read failed cannot be compared, so a fallback value could overwrite it.
     if (reads.errors.length > 0) throw reads.errors[0];
     // As after `keys.forEach(async ...)`: the writes that depend on this read are still missing.
-    if (pending > 0) throw invalidArgument("the function of transact() did not await a tx.get(); nothing was written");
+    if (pending > 0) throw notAwaited("a tx.get(), tx.range() or tx.count()");
     // As after `{ ...tx.get(kv, key) }`, the writes may have been computed from a promise instead of its value.
     const unused = results.find((each) => !each.value.isAwaited);
-    if (unused && writes.drafts.length > 0)
-      throw invalidArgument(
-        `the function of transact() did not await tx.get() of ${shown(unused.key)}; nothing was written`,
-      );
+    if (unused && writes.drafts.length > 0) throw notAwaited(unused.call);
     return value;
   } finally {
     isOpen = false;
   }
+}
+
+function decoded<T>(scope: Scope<T>, name: string, stored: Uint8Array): TransactEntry<T> {
+  const keyBytes = scope.seen(bytesOf(name));
+  const key = textOfKey(keyBytes);
+  // A copy, because a codec may decode in place.
+  return { key, keyBytes, value: scope.decode(key, new Uint8Array(stored)) };
+}
+
+function notAwaited(call: string): Error {
+  return invalidArgument(`the function of transact() did not await ${call}; nothing was written`);
 }
 
 function shown(key: Key): string {

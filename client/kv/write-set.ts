@@ -1,6 +1,7 @@
 /** The buffered writes of one attempt of `Kv.transact`: the last one of each key, validated and encoded. */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
+import { type KeyRange, overlaps, rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { checkExpiry, conditionOf } from "../base/arguments.ts";
 import { ConflictError } from "../base/errors.ts";
@@ -33,6 +34,12 @@ export class WriteSet {
   /** `key` includes its namespace prefix. */
   find(key: Uint8Array): Write | undefined {
     return this.#writes.get(latin1(key));
+  }
+
+  /** The written keys of the range, in latin1, with their values; null for a deletion. */
+  within(range: KeyRange): Map<string, Uint8Array | null> {
+    const inside = [...this.#writes].filter(([name]) => overlaps(range, rangeOfKey(name)));
+    return new Map(inside.map(([name, { value }]) => [name, value]));
   }
 
   /** @throws ConflictError if an earlier write of the transaction makes the put's condition false */

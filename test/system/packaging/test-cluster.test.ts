@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import type * as Testing from "../../../cli/testing.ts";
-import { connect, newIdentity, optionsFromEnvironment } from "../../../client/index.ts";
+import { compare, connect, newIdentity, op, optionsFromEnvironment } from "../../../client/index.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
 import { compiled, run } from "../../support/programs.ts";
 
@@ -100,4 +100,76 @@ test("a test cluster gives a new key no rights unless it is open", async () => {
   const put = async (cluster: typeof listed) => (await cluster.connect({ identity: newIdentity() })).put("a", "1");
   await expect(put(listed)).rejects.toMatchObject({ code: "REFUSED" });
   await put(open);
+});
+
+test("a cluster of parties enforces every kind of rule and quotas, and approves a joint write", async () => {
+  const cluster = await start({
+    parties: ["dave", "alice", "bob", "carol"],
+    rules: [
+      { prefix: "names/", kind: "owned", shared: true },
+      { prefix: "log/", kind: "append", shared: true },
+      { prefix: "flags/", kind: "joint", shared: true },
+    ],
+    quotas: { "*": 1_000_000, bob: 20_000 },
+  });
+  const [alice, bob] = await Promise.all([cluster.connectAs("alice", PATIENT), cluster.connectAs("bob", PATIENT)]);
+  const refused = (reason: string, call: Promise<unknown>) =>
+    expect(call).rejects.toMatchObject({ refusal: { reason } });
+  expect(await (await cluster.connect(PATIENT)).whoami()).toMatchObject({ party: "dave", isMain: true });
+  for (const key of ["names/shop", "log/1", "alice/own"]) await alice.put(key, "1");
+  await alice.put("names/shop", "x".repeat(30_000));
+  await refused("taken", bob.put("names/shop", "2"));
+  await refused("taken", alice.put("log/1", "2"));
+  await refused("missing-right", bob.put("alice/own", "2"));
+  await refused("needs-proposal", bob.put("flags/dark", "on"));
+  await refused("quota", bob.put("names/large", "x".repeat(30_000)));
+  await refused("quota", alice.put("names/large", "x".repeat(1_000_000)));
+  await cluster.stopReplica(3);
+  const write = (key: string, flagsMax: number) =>
+    cluster.approve(
+      { type: "write", if: [compare({ prefix: "flags/" }).count("<", flagsMax)], do: [op.put(key, "on")] },
+      PATIENT,
+    );
+  await Promise.all([write("flags/dark", 2), write("flags/beta", 2)]);
+  await expect(write("flags/third", 2)).rejects.toMatchObject({ code: "REFUSED" });
+  expect(await bob.count({ prefix: "flags/" })).toBe(2);
+  // The whole store includes the keys of the rules.
+  await bob.transact(async (tx) => tx.put(bob, "bob/keys", `${(await tx.range(bob)).length - (await tx.count(bob))}`));
+  expect((await bob.get("bob/keys"))?.value).toBe("0");
+  await expect(cluster.connectAs("eve")).rejects.toThrow("the parties are dave,alice,bob,carol");
+  await cluster.stop();
+  await expect(write("flags/late", 9)).rejects.toMatchObject({ code: "CLOSED" });
+});
+
+test("forty racing transactions of two parties take exactly the five free seats", async () => {
+  const parties = ["alice", "bob"];
+  const cluster = await start({ parties, clients: "all", rules: [{ prefix: "seats/", kind: "owned" }] });
+  const connections = await Promise.all(parties.map((party) => cluster.connectAs(party, PATIENT)));
+  const races = connections.flatMap((kv, party) =>
+    Array.from({ length: 20 }, (_, guest) =>
+      kv.transact(async (tx) => {
+        const isFree = (await tx.count(kv, { prefix: "seats/" })) < 5;
+        if (isFree) tx.put(kv, `seats/${party}-${guest}`, "");
+        return isFree;
+      }),
+    ),
+  );
+  expect((await Promise.all(races)).filter(Boolean)).toHaveLength(5);
+  expect(await connections[0]?.count({ prefix: "seats/" })).toBe(5);
+});
+
+test.each<[object, string]>([
+  [{ parties: [] }, "different names"],
+  [{ parties: ["alice", "alice"] }, "different names"],
+  [{ parties: "alice" }, "different names"],
+  [{ parties: ["Alice!"] }, "a party name"],
+  [{ parties: ["alice"], replicas: 4 }, "either replicas or parties"],
+  [{ parties: ["alice"], clients: "listed" }, "with parties"],
+  [{ parties: ["alice"], quotas: { alise: 1 } }, 'the party "alise"'],
+  [{ parties: ["alice"], quotas: { alice: "1GiB" } }, "quota"],
+  [{ parties: ["alice"], rules: [{ prefix: "a/", kind: "own" }] }, "rule"],
+  [{ parties: ["alice"], rules: [{ prefix: "a/", kind: "owned", share: true }] }, "did you mean shared"],
+  [{ parties: ["alice"], rules: ["a/", "a/b/"].map((prefix) => ({ prefix, kind: "append" })) }, "rule"],
+])("refuses the options %j", async (options, message) => {
+  await expect(start(options)).rejects.toThrow(message);
 });

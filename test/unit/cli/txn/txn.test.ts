@@ -29,6 +29,7 @@ describe("kv txn text input", () => {
       if price value < 100
       if --prefix old/ modRevision <  12
       if seat/11 lease != none
+      if --prefix seat/ count < 5
 
       put seat/12 'Ada L.' --lease ${LEASE.toUpperCase()}
       get price --revision 7
@@ -44,6 +45,7 @@ describe("kv txn text input", () => {
         compare(utf8("price")).value("<", utf8("100")),
         compare({ prefix: utf8("old/") }).modRevision("<", 12n),
         compare(utf8("seat/11")).lease("!=", null),
+        compare({ prefix: utf8("seat/") }).count("<", 5),
       ],
       success: [op.put(utf8("seat/12"), utf8("Ada L."), { lease: LEASE }), op.get(utf8("price"), { revision: 7n })],
       failure: [
