@@ -37,10 +37,16 @@ test.skipIf(process.platform !== "linux")(
     await program.line((line) => line === "checkout is off", 60_000);
 
     const env = { KV_CLUSTER: "q/cluster.json" };
-    const deploy = (flags: string) => alice.run(`kv restore settings.yaml --prefix config/ ${flags}; echo $?`, env);
-    expect((await deploy("--propose")).stdout).toMatch(/^nothing to propose: .*\n0\n$/);
+    const deploy = (flags: string) => alice.run(`kv restore settings.yaml --prefix config/ ${flags}`, env);
+    expect(await deploy("--propose")).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/^nothing to propose: /),
+    });
     push(file.replace("false", "true").replace("250", "300"));
-    expect((await deploy("--dry-run --exit-code")).stdout).toMatch(/change 2, .*\n1\n$/);
+    expect(await deploy("--dry-run --exit-code")).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining("change 2,"),
+    });
     expect(await deploy("--yes")).toMatchObject({ stderr: expect.stringContaining("add --propose") });
     const propose = async () => JSON.parse((await deploy("--propose -o json")).stdout.split("\n")[0] ?? "");
     const { id, review } = await propose();
