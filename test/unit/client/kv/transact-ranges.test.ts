@@ -184,7 +184,7 @@ describe("ranges in kv.transact", () => {
 
   scenario("does not rewrite a value of a range whose fields the schema hides", async (kv) => {
     const validate = (value: unknown) => ({ value: { a: (value as { a: number }).a } });
-    const narrow = kv.withCodec(json({ "~standard": { version: 1, vendor: "test", validate } }));
+    const narrow = kv.withCodec(json({ "~standard": { validate } }));
     await kv.put("key", '{"a":1,"b":2}');
     const rewrite = async (tx: Transaction): Promise<void> => {
       for (const { key, value } of await tx.range(narrow)) tx.put(narrow, key, value);
