@@ -15,3 +15,6 @@ export interface Changeable {
   /** Resolves when the replica is in this condition. @throws Error with the reason */
   change(replica: number, condition: Condition): Promise<void>;
 }
+
+/** The problem of a replica whose status `kv ui` still waits for. */
+export const NO_ANSWER_YET = "no answer yet";

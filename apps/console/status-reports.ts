@@ -7,6 +7,7 @@ import { type ClusterChoice, knownAddresses, newestFile } from "../../client/fil
 import { hex } from "../../protocol/base/bytes.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { Named, StatusReport } from "./api.ts";
+import { NO_ANSWER_YET } from "./conditions.ts";
 
 /** Timeout for a status request; long enough to connect to another continent. */
 const ANSWER_MS_MAX = 5_000;
@@ -16,8 +17,8 @@ const NAMES_WAIT_MS = 200;
 const RENEW_MS = 3_000;
 
 /**
- * Waits at most `waitMs` for a replica, but keeps the request running for the next caller. On the first timeout,
- * returns the replica's previous response.
+ * Waits at most `waitMs` for a replica, but keeps the request running for the next caller. Meanwhile it returns
+ * the previous failure, or once the previous status.
  */
 export function withoutWaiting(ask: typeof askReplica, waitMs: number): typeof askReplica {
   const pending = new Map<number, Promise<StatusAnswer>>();
@@ -30,8 +31,8 @@ export function withoutWaiting(ask: typeof askReplica, waitMs: number): typeof a
       pending.delete(replica);
       throw error;
     });
-    const standIn = previous.get(replica) ?? { replica, host, adminPort, status: null, problem: "no answer in time" };
-    previous.delete(replica);
+    const standIn = previous.get(replica) ?? { replica, host, adminPort, status: null, problem: NO_ANSWER_YET };
+    if (standIn.status) previous.delete(replica);
     if (!answer) return standIn;
     if (pending.get(replica) === asking) pending.delete(replica);
     previous.set(replica, answer);

@@ -148,6 +148,26 @@ export class Browser {
     await this.#use(selector, { fits: "true", action: "element.click()", what: selector });
   }
 
+  /** With the mouse, at the element's place before the first click. */
+  async doubleClick(selector: string): Promise<void> {
+    const { x, y } = await this.ask<{ x: number; y: number }>(
+      `document.querySelector(${JSON.stringify(selector)}).getBoundingClientRect().toJSON()`,
+    );
+    for (const clickCount of [1, 2])
+      for (const type of ["mousePressed", "mouseReleased"])
+        await this.call("Input.dispatchMouseEvent", { type, x: x + 5, y: y + 5, button: "left", clickCount });
+  }
+
+  /** Pastes from the browser's clipboard, at the end of a field. */
+  async paste(selector: string, text: string): Promise<void> {
+    await this.call("Emulation.setFocusEmulationEnabled", { enabled: true });
+    await this.call("Browser.grantPermissions", { permissions: ["clipboardReadWrite", "clipboardSanitizedWrite"] });
+    await this.ask(`navigator.clipboard.writeText(${JSON.stringify(text)})`);
+    const action = "element.focus(); element.selectionStart = element.value.length";
+    await this.#use(selector, { fits: "!each.readOnly", action, what: selector });
+    await this.call("Input.dispatchKeyEvent", { type: "keyDown", commands: ["paste"] });
+  }
+
   /** Types a text into a field, in the place of its old text. */
   async type(selector: string, text: string): Promise<void> {
     const action = `element.focus(); element.select(); document.execCommand("insertText", false, ${JSON.stringify(text)})`;

@@ -1,15 +1,18 @@
-/** Shows the changes of all keys with a prefix, as they happen. */
+/** Shows the changes of all keys with a prefix, as they happen, and says when it cannot. */
 import type { Stamped } from "../../../client/browser.ts";
+import { hasCode } from "../../../protocol/base/errors.ts";
 import { addressOf } from "./address.ts";
-import { button, make, set, write } from "./dom.ts";
-import type { Stamps } from "./stamps.ts";
+import { button, make, pause, set, sync, tell, write } from "./dom.ts";
 import type { Store } from "./store.ts";
-import { lineOf } from "./value-text.ts";
+import { keyLine, lineOf } from "./value-text.ts";
 
 const SHOWN = 60;
 const DRAW_MS = 250;
+const WATCH_AGAIN_MS = 1_000;
 
 interface Seen extends Stamped {
+  /** Counts the changes. */
+  readonly number: number;
   readonly revision: bigint;
   readonly key: Uint8Array;
   /** Null if the key was deleted. */
@@ -18,30 +21,23 @@ interface Seen extends Stamped {
 
 export class ChangesView {
   readonly element: HTMLElement;
-  readonly #stamps: Stamps;
+  readonly #store: Store;
   readonly #stop = new AbortController();
   readonly #list = make("ol", { class: "changes" });
-  readonly #state: HTMLElement;
+  readonly #state = make("p", { class: "quiet" }, "Connecting…");
+  readonly #problem = make("p", { class: "problem", role: "status", hidden: true });
   readonly #pause = button("Pause", () => this.#toggle(), { "aria-pressed": "false" });
   readonly #timer: ReturnType<typeof setInterval>;
   #seen: Seen[] = [];
   #count = 0;
-  #drawn = 0;
   #paused = false;
 
   constructor(store: Store, prefix: Uint8Array) {
-    this.#stamps = store.stamps;
-    const which = prefix.length === 0 ? "all keys" : `keys that begin with ${lineOf(prefix)}`;
-    this.#state = make("p", { class: "quiet" }, `Waiting for changes to ${which}…`);
-    this.element = make(
-      "section",
-      { class: "watch" },
-      make("header", {}, make("h2", {}, "Changes"), this.#pause),
-      this.#state,
-      this.#list,
-    );
+    this.#store = store;
+    const header = make("header", {}, make("h2", {}, "Changes"), this.#pause);
+    this.element = make("section", { class: "watch" }, header, this.#state, this.#problem, this.#list);
     this.#timer = setInterval(() => this.#draw(), DRAW_MS);
-    void this.#follow(store, prefix, which);
+    void this.#follow(prefix);
   }
 
   close(): void {
@@ -55,35 +51,50 @@ export class ChangesView {
     write(this.#pause, this.#paused ? "Continue" : "Pause");
   }
 
-  async #follow({ kv }: Store, prefix: Uint8Array, which: string): Promise<void> {
-    try {
-      for await (const change of kv.watch({ prefix, stamps: true, signal: this.#stop.signal })) {
-        if (this.#count++ === 0) write(this.#state, `Changes to ${which}, newest first`);
-        const value = change.type === "put" ? change.value : null;
-        const { revision, keyBytes: key, writer = null, timeMs = null } = change;
-        this.#seen.push({ revision, key, value, writer, timeMs });
-        if (this.#seen.length > 2 * SHOWN) this.#seen = this.#seen.slice(-SHOWN);
+  async #follow(prefix: Uint8Array): Promise<void> {
+    const which = prefix.length === 0 ? "all keys" : `keys that begin with ${keyLine(prefix)}`;
+    const { signal } = this.#stop;
+    const onQuorum = (reached: boolean, why: string): void =>
+      tell(this.#problem, reached ? "" : `Changes may be missing until the page can follow again: ${why}.`);
+    const options = { prefix, stamps: true, progress: true, onQuorum, signal } as const;
+    let fromRevision: bigint | undefined;
+    let gap = "";
+    while (!signal.aborted) {
+      try {
+        for await (const { revision, changes } of this.#store.kv.watchRevisions({ ...options, fromRevision })) {
+          fromRevision = revision + 1n;
+          for (const change of changes) {
+            const { keyBytes: key, writer = null, timeMs = null } = change;
+            const value = change.type === "put" ? change.value : null;
+            this.#seen.push({ number: this.#count++, revision, key, value, writer, timeMs });
+          }
+          this.#seen = this.#seen.slice(-SHOWN);
+          const state = this.#count > 0 ? `Changes to ${which}, newest first` : `Waiting for changes to ${which}…`;
+          write(this.#state, state + gap);
+          tell(this.#problem, "");
+        }
+      } catch (error) {
+        if (hasCode(error, "COMPACTED")) [fromRevision, gap] = [undefined, " (some were compacted, and are missing)"];
+        onQuorum(false, (error as Error).message);
       }
-    } catch (error) {
-      if (!this.#stop.signal.aborted) write(this.#state, (error as Error).message);
+      await pause(WATCH_AGAIN_MS);
     }
   }
 
   #draw(): void {
-    if (this.#paused || this.#drawn === this.#count) return;
-    this.#drawn = this.#count;
-    const newest = this.#seen.slice(-SHOWN).reverse();
-    this.#list.replaceChildren(
-      ...newest.map(({ revision, key, value, ...stamp }) =>
+    if (this.#paused) return;
+    sync(this.#list, this.#seen.toReversed(), {
+      id: ({ number }) => String(number),
+      create: ({ revision, key, value, ...stamp }) =>
         make(
           "li",
           { class: value ? "put" : "delete" },
           make("span", { class: "revision" }, String(revision)),
-          make("a", { href: addressOf({ type: "key", key }) }, lineOf(key)),
+          make("a", { href: addressOf({ type: "key", key }) }, keyLine(key)),
           make("span", { class: "value" }, value ? lineOf(value, 80) : "deleted"),
-          this.#stamps.line(stamp),
+          this.#store.stamps.line(stamp),
         ),
-      ),
-    );
+      update: () => undefined,
+    });
   }
 }

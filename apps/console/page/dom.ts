@@ -68,6 +68,16 @@ export function write(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/** Shows a message, or hides the element if it is empty. */
+export function tell(element: Element, text: string): void {
+  write(element, text);
+  set(element, "hidden", text === "");
+}
+
+export function pause(milliseconds: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
+}
+
 /** Reconciles the children of `parent` with `items`. Elements are reused by id, so the keyboard focus stays. */
 export function sync<T, E extends HTMLElement>(
   parent: Element,

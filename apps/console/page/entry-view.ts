@@ -2,17 +2,18 @@
  * Shows and edits one key. Guarantees:
  * - A change or deletion happens only if nobody else has changed the key since the user saw it.
  * - A key keeps its lease.
- * - Typed text disappears only when it is saved, or when the user discards it.
+ * - Typed text disappears only when the user saves, deletes the key, or discards the text.
  */
 
 import { ConflictError, type Entry, type Put, UnknownOutcomeError, type Whoami } from "../../../client/browser.ts";
 import { bytesOf, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { OFFER_PREFIX } from "../../../protocol/governance/rules.ts";
-import { button, make, patch, set, time, write } from "./dom.ts";
+import { button, make, patch, pause, set, tell, time, write } from "./dom.ts";
 import { editsOf } from "./edits.ts";
 import { formattedJson } from "./formatted-json.ts";
 import type { Store } from "./store.ts";
-import { bytesIn, charactersOf, LABELS, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
+import { onPaste, ValueField } from "./value-field.ts";
+import { keyLine, shownValue, sizeText } from "./value-text.ts";
 import { VersionsView } from "./versions-view.ts";
 
 const READ_AGAIN_MS = 1_000;
@@ -38,6 +39,8 @@ interface Base {
 
 export class EntryView {
   readonly element: HTMLElement;
+  /** Gets the focus when the view opens. */
+  readonly #start: HTMLElement;
   readonly #store: Store;
   readonly #context: Context;
   readonly #stop = new AbortController();
@@ -58,15 +61,14 @@ export class EntryView {
     this.#json,
   );
   readonly #rule = make("div", { class: "rule" });
-  readonly #value = make("textarea", { id: "value", spellcheck: "false", rows: 12 });
-  readonly #characters = make("pre", { "aria-hidden": "true", hidden: true });
-  readonly #field = make("div", { class: "value" }, this.#value, this.#characters);
-  readonly #label = make("label", { for: "value" }, "Value");
+  readonly #value = new ValueField((why) => tell(this.#said, why));
   readonly #said = make("p", { class: "problem", role: "alert", hidden: true });
   /** Separate from `#said`, so that a failed read does not hide the outcome of a write. */
   readonly #unread = make("p", { class: "problem", role: "alert", hidden: true });
   readonly #save = make("button", { type: "submit", class: "primary" }, "Save");
-  readonly #delete = button("Delete", () => void this.#deletePressed());
+  readonly #delete = button("Delete", () => this.#askToDelete(this.#doomed === null ? this.#base.revision : null));
+  /** Apart from `#delete`, so that a double click cannot confirm. */
+  readonly #confirm = make("div", { class: "actions", role: "alert" });
   readonly #theirs = button("Show the new value", () => void this.#read({ replace: true }), { hidden: true });
   readonly #discard = button("Discard my text", () => this.#discardPressed(), { hidden: true });
   /** The user's text from before the field was replaced with another client's value. */
@@ -80,13 +82,11 @@ export class EntryView {
   readonly #versions: VersionsView | null;
   #key: Uint8Array | null;
   #base: Base = { revision: 0n, lease: null };
-  #form: Shown["form"] = "text";
   /** False if only the beginning of the value is shown. */
   #complete = true;
-  /** The text as it was read, to tell whether the user has edited it. */
-  #read0 = "";
   #name0 = "";
-  #deleting = false;
+  /** The revision whose deletion the user is asked to confirm. */
+  #doomed: bigint | null = null;
   /** Null if it cannot be read; every edit is then offered. */
   readonly #me: Promise<Whoami | null>;
   #allowed = { save: true, delete: true };
@@ -99,17 +99,19 @@ export class EntryView {
     this.#context = context;
     this.#me = store.kv.whoami().catch(() => null);
     this.#versions = key && new VersionsView(store, key);
-    const title = key ? make("h2", { class: "key" }, lineOf(key, 4_096)) : make("h2", {}, "New key");
+    const title = key ? make("h2", { class: "key", tabindex: -1 }, keyLine(key, 4_096)) : make("h2", {}, "New key");
+    this.#start = key ? title : this.#name;
     const form = make(
       "form",
       {},
       ...(key ? [] : [make("label", { for: "key" }, "Key"), this.#name]),
       this.#rule,
-      this.#label,
-      this.#field,
+      this.#value.label,
+      this.#value.element,
       this.#said,
       this.#unread,
       make("div", { class: "actions" }, this.#save, this.#theirs, this.#discard, key ? this.#delete : null),
+      this.#confirm,
       this.#aside,
       this.#formatted,
     );
@@ -129,7 +131,7 @@ export class EntryView {
     );
     if (key) {
       // Editing is disabled until the first read, because an edit needs a base version.
-      this.#value.readOnly = true;
+      this.#value.input.readOnly = true;
       set(this.#save, "disabled", true);
       void this.#follow(key);
     } else {
@@ -137,7 +139,16 @@ export class EntryView {
       this.#name.value = context.prefix;
       this.#name0 = this.#name.value;
       this.#name.addEventListener("input", () => void this.#showEdits(null));
+      onPaste(this.#name, (text) => {
+        const hasBreak = /[\r\n]/.test(text);
+        tell(this.#said, hasBreak ? "Nothing was pasted: the key has a line break. Remove it, or use kv put." : "");
+        return hasBreak;
+      });
     }
+  }
+
+  focus(): void {
+    this.#start.focus({ preventScroll: true });
   }
 
   close(): void {
@@ -145,11 +156,7 @@ export class EntryView {
   }
 
   get unsaved(): boolean {
-    return this.#edited || this.#mine.value !== "" || this.#name.value !== this.#name0;
-  }
-
-  get #edited(): boolean {
-    return this.#value.value !== this.#read0;
+    return this.#value.edited || this.#mine.value !== "" || this.#name.value !== this.#name0;
   }
 
   #noteTyped(): void {
@@ -159,16 +166,21 @@ export class EntryView {
   }
 
   #discardPressed(): void {
-    this.#value.value = this.#read0;
+    this.#forgetTyped();
+    tell(this.#said, "");
+    void this.#read();
+    this.focus();
+  }
+
+  #forgetTyped(): void {
+    this.#value.discard();
     this.#name.value = this.#name0;
     this.#mine.value = "";
     this.#noteTyped();
-    void this.#read();
   }
 
-  #tell(text: string): void {
-    write(this.#said, text);
-    set(this.#said, "hidden", text === "");
+  #tellUnread(why: string | null): void {
+    tell(this.#unread, why === null ? "" : `This may be outdated: ${why}.`);
   }
 
   /** One read at a time, so that a late answer never replaces a newer one. Returns false on failure. */
@@ -178,17 +190,14 @@ export class EntryView {
         () => null,
         (error: Error) => error.message,
       );
-      write(this.#unread, problem ?? "");
-      set(this.#unread, "hidden", problem === null);
+      this.#tellUnread(problem);
       return problem === null;
     });
     return this.#reading;
   }
 
   async #readWithRetries(): Promise<void> {
-    while (!this.#stop.signal.aborted && !(await this.#read())) {
-      await new Promise((resolve) => setTimeout(resolve, READ_AGAIN_MS));
-    }
+    while (!this.#stop.signal.aborted && !(await this.#read())) await pause(READ_AGAIN_MS);
   }
 
   /** An edited value is overwritten only with `replace`. */
@@ -197,13 +206,15 @@ export class EntryView {
     if (!key) return;
     const entry = await this.#store.kv.get(key, { stamps: true });
     if (this.#stop.signal.aborted) return;
+    const revision = entry?.modRevision ?? 0n;
+    if (revision !== this.#doomed) this.#askToDelete(null);
     // The new value may be the user's own, if the response to the save is late.
-    const isTyped = entry !== null && shownValue(entry.value).text === this.#value.value;
-    if (this.#edited && !isTyped && !replace) {
-      if ((entry?.modRevision ?? 0n) !== this.#base.revision) this.#tellConflict();
+    const isTyped = entry !== null && this.#value.shows(shownValue(entry.value));
+    if (this.#value.edited && !isTyped && !replace) {
+      if (revision !== this.#base.revision) this.#tellConflict(entry !== null);
       return;
     }
-    if (this.#edited && !isTyped) this.#mine.value += `${this.#mine.value && "\n\n"}${this.#value.value}`;
+    if (this.#value.edited && !isTyped) this.#mine.value += `${this.#mine.value && "\n\n"}${this.#value.shown.text}`;
     this.#show(entry);
     this.#noteTyped();
     void this.#showEdits(entry);
@@ -233,25 +244,18 @@ export class EntryView {
   #offerEdits(entry: Entry<Uint8Array> | null): void {
     set(this.#save, "hidden", !this.#allowed.save);
     set(this.#delete, "hidden", !this.#allowed.delete || !entry);
-    if (this.#key) this.#value.readOnly = !this.#allowed.save || !this.#complete;
+    if (this.#key) this.#value.input.readOnly = !this.#allowed.save || !this.#complete;
   }
 
   #show(entry: Entry<Uint8Array> | null): void {
-    this.#tell("");
+    tell(this.#said, "");
     set(this.#theirs, "hidden", true);
     this.#base = { revision: entry?.modRevision ?? 0n, lease: null };
-    const shown = shownValue(entry?.value ?? new Uint8Array());
+    const shown = this.#value.show(entry?.value ?? new Uint8Array());
     const complete = shown.form !== "hex" || shown.complete;
-    this.#form = shown.form;
-    this.#read0 = shown.text;
-    this.#value.value = shown.text;
     this.#complete = complete;
     this.#offerEdits(entry);
     set(this.#save, "disabled", !complete);
-    write(this.#label, LABELS[shown.form]);
-    set(this.#field, "class", shown.form === "hex" ? "value bytes" : "value");
-    set(this.#characters, "hidden", shown.form !== "hex");
-    write(this.#characters, shown.form === "hex" && entry ? charactersOf(entry.value) : "");
     const json = shown.form === "hex" ? null : formattedJson(shown.text);
     write(this.#json, json ?? "");
     set(this.#formatted, "hidden", json === null);
@@ -294,7 +298,7 @@ export class EntryView {
       await this.#readWithRetries();
       // A watch that starts during an outage times out.
       await this.#watch(key).catch(() => undefined);
-      await new Promise((resolve) => setTimeout(resolve, READ_AGAIN_MS));
+      await pause(READ_AGAIN_MS);
     }
   }
 
@@ -304,6 +308,7 @@ export class EntryView {
       key,
       keysOnly: true,
       progress: true,
+      onQuorum: (reached: boolean, why: string) => this.#tellUnread(reached ? null : why),
       signal: this.#stop.signal,
     })) {
       // The key may have changed between the first read and the beginning of the watch.
@@ -313,16 +318,19 @@ export class EntryView {
     }
   }
 
-  #tellConflict(): void {
-    this.#tell("Someone else changed this key in the meantime. Your text is not saved.");
+  #tellConflict(exists: boolean): void {
+    tell(
+      this.#said,
+      `Someone else ${exists ? "changed" : "deleted"} this key in the meantime. Your text is not saved.`,
+    );
+    write(this.#theirs, exists ? "Show the new value" : "Continue with an empty key");
     set(this.#theirs, "hidden", false);
   }
 
   async #write(): Promise<void> {
-    const text = this.#value.value;
-    const value = bytesIn({ form: this.#form, text });
+    const { shown, bytes: value } = this.#value;
     if (!value) {
-      this.#tell("This is not a list of hexadecimal bytes, such as 0a ff 10.");
+      tell(this.#said, "This is not a list of hexadecimal bytes, such as 0a ff 10.");
       return;
     }
     const name = this.#name.value;
@@ -333,52 +341,54 @@ export class EntryView {
         ifRevision: revision,
         keepTtl: lease !== null,
       });
-      this.#read0 = text;
+      this.#value.markSaved(shown);
+      this.#mine.value = "";
       this.#name0 = name;
       this.#noteTyped();
       if (!this.#key) return this.#context.created(key);
       this.#base = { revision: saved.revision, lease };
       // The user may have typed more in the meantime.
-      if (!this.#edited) await this.#read();
+      if (!this.#value.edited) await this.#read();
     });
   }
 
-  async #deletePressed(): Promise<void> {
+  /** Null withdraws the question. */
+  #askToDelete(revision: bigint | null): void {
     const key = this.#key;
-    if (!key) return;
-    if (!this.#deleting) {
-      this.#deleting = true;
-      write(this.#delete, "Delete it now");
-      this.#delete.addEventListener("blur", () => this.#calm(), { once: true });
-      return;
-    }
-    this.#calm();
+    if (this.#confirm.contains(document.activeElement)) this.#delete.focus();
+    this.#doomed = revision;
+    write(this.#delete, revision === null ? "Delete" : "Keep it");
+    this.#confirm.replaceChildren();
+    if (!key || revision === null) return;
+    const confirm = button("Delete it now", () => void this.#deleteAt(key, revision));
+    this.#confirm.append(confirm, make("p", {}, `This deletes revision ${revision}, and no later one.`));
+  }
+
+  async #deleteAt(key: Uint8Array, revision: bigint): Promise<void> {
+    this.#askToDelete(null);
     await this.#do(async () => {
-      await this.#store.kv.delete(key, { ifRevision: this.#base.revision });
+      await this.#store.kv.delete(key, { ifRevision: revision });
       this.#base = { revision: 0n, lease: null };
+      this.#forgetTyped();
       if (this.element.isConnected) location.hash = this.#context.list;
     });
   }
 
-  #calm(): void {
-    this.#deleting = false;
-    write(this.#delete, "Delete");
-  }
-
   async #do(work: () => Promise<void>): Promise<void> {
-    this.#tell("");
+    tell(this.#said, "");
     set(this.#save, "disabled", true);
     try {
       await work();
       this.#context.changed();
     } catch (error) {
-      if (error instanceof UnknownOutcomeError) this.#tell(LATE);
-      else if (!(error instanceof ConflictError)) this.#tell((error as Error).message);
-      else if (this.#key) this.#tellConflict();
-      else this.#tell("This key already exists.");
+      if (error instanceof UnknownOutcomeError) tell(this.#said, LATE);
+      else if (!(error instanceof ConflictError)) tell(this.#said, (error as Error).message);
+      else if (!this.#key) tell(this.#said, "This key already exists.");
+      else if (!(await this.#read()) || !this.#value.edited)
+        tell(this.#said, "Someone else changed this key first, so nothing was done.");
     } finally {
       // A truncated value must not be saved: the rest would be lost.
-      set(this.#save, "disabled", this.#value.readOnly);
+      set(this.#save, "disabled", this.#value.input.readOnly);
     }
   }
 }

@@ -1,18 +1,25 @@
 /** The console's key browser: shows the store as folders and keys. */
 import { addressOf, type KeysRoute, routeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
-import { button, make, set, sync, write } from "./dom.ts";
+import { button, make, set, sync, tell, write } from "./dom.ts";
 import { EntryView } from "./entry-view.ts";
 import { type Item, parentOf, readFolder } from "./folders.ts";
 import type { Store } from "./store.ts";
-import { lineOf, textIn } from "./value-text.ts";
+import { keyLine, lineOf, textIn } from "./value-text.ts";
 
 const STEP = 50;
 const REFRESH_MS = 2_000;
-/** Longer lists are not refreshed. */
-const REFRESHED_MAX = 200;
+/** The pause after a slow read, as a multiple of its duration, because a long list loads every replica. */
+const PAUSE_FACTOR = 5;
+const PAUSE_MS_MAX = 10_000;
 const TYPING_MS = 150;
 const ALL_KEYS = "all keys";
+
+/** The list that an entry of the browser's history shows, so that Back and a reload return to it. */
+interface Place {
+  readonly prefix: Uint8Array;
+  readonly wanted: number;
+}
 
 export class KeysView {
   readonly element: HTMLElement;
@@ -31,12 +38,16 @@ export class KeysView {
   readonly #drafts = new Map<string, EntryView>();
   readonly #list = make("ul", { class: "keys" });
   readonly #state = make("p", { class: "quiet", role: "status" }, "Reading…");
-  readonly #more = button("More", () => this.#read(this.#wanted + STEP), { hidden: true });
+  readonly #more = button("More", () => this.#morePressed(), { hidden: true });
   readonly #right = make("div", { class: "right" });
   #prefix: Uint8Array = new Uint8Array();
   #wanted = STEP;
   /** The address of the list that is on the screen. */
   #listed = "";
+  /** The address that was shown last; empty at first. */
+  #address = "";
+  /** The row that gets the focus once the list is read: its index, or its address if the list has that. */
+  #focusOn: number | string | null = null;
   #refreshTimer: ReturnType<typeof setTimeout> | undefined;
   /** Set while the list does not yet reflect the text in the field. */
   #typingTimer: ReturnType<typeof setTimeout> | undefined;
@@ -64,8 +75,8 @@ export class KeysView {
         make("a", { class: "to-changes", href: "#changes" }, "Watch the changes"),
         this.#draftList,
         this.#up,
-        this.#list,
         this.#state,
+        this.#list,
         this.#more,
       ),
       this.#right,
@@ -75,18 +86,41 @@ export class KeysView {
   show(route: KeysRoute): void {
     this.#takeTyped();
     set(this.element, "class", route.type === "keys" ? "browser" : "browser detail");
-    if (route.type === "keys") {
-      this.#prefix = route.prefix;
-      this.#wanted = STEP;
-      const text = textIn(route.prefix);
-      if (this.#field.value !== text) this.#field.value = text ?? "";
-      // A binary prefix cannot be edited as text, so it is shown as the placeholder.
-      set(this.#field, "placeholder", text === null ? lineOf(route.prefix) : ALL_KEYS);
-    }
-    const address = route.type === "keys" || route.type === "changes" ? "changes" : addressOf(route);
-    if (this.#open?.address !== address || route.type === "keys") this.#openRight(route, address);
+    const { prefix, wanted } = (history.state as Place | null) ?? this.#placeOf(route);
+    this.#prefix = prefix;
+    const text = textIn(prefix);
+    if (this.#field.value !== text) this.#field.value = text ?? "";
+    // A binary prefix cannot be edited as text, so it is shown as the placeholder.
+    set(this.#field, "placeholder", text === null ? keyLine(prefix) : ALL_KEYS);
+    const isList = route.type === "keys";
+    const isTyping = document.activeElement === this.#field;
+    this.#focusOn = isList && !isTyping && this.#address !== "" ? this.#address : null;
+    this.#address = addressOf(route);
+    const address = isList || route.type === "changes" ? this.#listAddress : this.#address;
+    if (this.#open?.address !== address) this.#openRight(route, address);
     this.#mark();
-    this.#read(this.#wanted);
+    this.#remember(wanted);
+  }
+
+  get #listAddress(): string {
+    return addressOf({ type: "keys", prefix: this.#prefix });
+  }
+
+  #placeOf(route: KeysRoute): Place {
+    // A link that opens a new tab leads to the key's folder, because the client may be unable to read the root.
+    const around = route.type === "key" && this.#address === "" ? parentOf(route.key) : this.#prefix;
+    const prefix = route.type === "keys" ? route.prefix : around;
+    return { prefix, wanted: addressOf({ type: "keys", prefix }) === this.#listed ? this.#wanted : STEP };
+  }
+
+  #remember(wanted: number): void {
+    history.replaceState({ prefix: this.#prefix, wanted } satisfies Place, "");
+    this.#read(wanted);
+  }
+
+  #morePressed(): void {
+    this.#focusOn = this.#list.childElementCount;
+    this.#remember(this.#list.childElementCount + STEP);
   }
 
   hide(): void {
@@ -136,7 +170,7 @@ export class KeysView {
 
   #openRight(route: KeysRoute, address: string): void {
     this.#leave();
-    const list = addressOf({ type: "keys", prefix: this.#prefix });
+    const list = this.#listAddress;
     const view =
       route.type === "key" || route.type === "new"
         ? (this.#drafts.get(address) ?? this.#entryView(route, list))
@@ -144,6 +178,7 @@ export class KeysView {
     this.#open = { address, view };
     const back = make("a", { class: "back", href: list }, "Back to the keys");
     this.#right.replaceChildren(back, view.element);
+    if (view instanceof EntryView) view.focus();
   }
 
   #entryView(route: Extract<KeysRoute, { type: "key" | "new" }>, list: string): EntryView {
@@ -170,22 +205,27 @@ export class KeysView {
     clearTimeout(this.#refreshTimer);
     this.#wanted = wanted;
     const reading = ++this.#reading;
+    const startMs = performance.now();
     const isCurrent = (): boolean => reading === this.#reading;
     readFolder(this.#store.kv, this.#prefix, wanted)
       .then(
-        (got) => isCurrent() && this.#show(got),
-        (error: Error) => isCurrent() && this.#tell(error.message),
+        (got) => {
+          if (isCurrent()) this.#show(got);
+          return Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (performance.now() - startMs));
+        },
+        (error: Error) => void (isCurrent() && this.#tell(error.message)),
       )
-      .finally(() => {
-        if (isCurrent()) this.#refreshTimer = setTimeout(() => this.#again(), REFRESH_MS);
+      .then((pauseMs = 0) => {
+        if (isCurrent()) this.#refreshTimer = setTimeout(() => this.#again(), Math.max(REFRESH_MS, pauseMs));
       });
   }
 
   /** Shows why the list cannot be read, and removes a list of another prefix. */
   #tell(problem: string): void {
-    write(this.#state, problem);
-    set(this.#state, "hidden", false);
-    if (this.#listed === addressOf({ type: "keys", prefix: this.#prefix })) return;
+    const isKept = this.#listed === this.#listAddress;
+    tell(this.#state, isKept ? `This list may be outdated: ${problem}.` : problem);
+    if (isKept) return;
+    this.#listed = "";
     this.#list.replaceChildren();
     set(this.#more, "hidden", true);
     this.#showUp();
@@ -195,23 +235,27 @@ export class KeysView {
     const parent = parentOf(this.#prefix);
     set(this.#up, "hidden", this.#prefix.length === 0);
     set(this.#up, "href", addressOf({ type: "keys", prefix: parent }));
-    write(this.#up, parent.length === 0 ? "All keys" : `Up to ${lineOf(parent)}`);
+    write(this.#up, parent.length === 0 ? "All keys" : `Up to ${keyLine(parent)}`);
   }
 
   #again(): void {
-    if (this.#wanted <= REFRESHED_MAX && !document.hidden) this.#read(this.#wanted);
+    if (!document.hidden) this.#read(this.#wanted);
     else this.#refreshTimer = setTimeout(() => this.#again(), REFRESH_MS);
   }
 
   #show({ items, more }: { readonly items: readonly Item[]; readonly more: boolean }): void {
-    this.#listed = addressOf({ type: "keys", prefix: this.#prefix });
+    this.#listed = this.#listAddress;
     this.#showUp();
     sync(this.#list, items, { id: addressOfItem, create: createItem, update: showItem });
     this.#mark();
     const none = this.#prefix.length === 0 ? "The store has no keys yet." : "No keys have this prefix.";
-    write(this.#state, items.length === 0 ? none : "");
-    set(this.#state, "hidden", items.length > 0);
+    tell(this.#state, items.length === 0 ? none : "");
     set(this.#more, "hidden", !more);
+    const on = this.#focusOn;
+    this.#focusOn = null;
+    if (on === null || document.activeElement === this.#field) return;
+    const index = typeof on === "number" ? on : items.findIndex((item) => addressOfItem(item) === on);
+    (this.#list.children[index] ?? this.#list.children[0])?.querySelector("a")?.focus();
   }
 }
 
@@ -227,12 +271,12 @@ function createDraft(address: string): HTMLElement {
     "li",
     {},
     "Not saved: ",
-    make("a", { href: address }, route.type === "key" ? lineOf(route.key) : "a new key"),
+    make("a", { href: address }, route.type === "key" ? keyLine(route.key) : "a new key"),
   );
 }
 
 function createItem(item: Item): HTMLElement {
-  const name = lineOf(item.keyBytes);
+  const name = keyLine(item.keyBytes);
   return make("li", { class: item.type }, make("a", { href: addressOfItem(item) }, make("b", {}, name), make("span")));
 }
 

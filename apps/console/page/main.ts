@@ -15,7 +15,7 @@ import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
 import type { ClusterAnswer, StatusReport } from "../api.ts";
 import { isOfKeys, routeIn } from "./address.ts";
 import { ClusterView } from "./cluster-view.ts";
-import { set, write } from "./dom.ts";
+import { pause, set, write } from "./dom.ts";
 import { Series, Throughput } from "./figures.ts";
 import { GovernanceView } from "./governance/governance-view.ts";
 import { commandsWith } from "./governance/parts.ts";
@@ -29,8 +29,8 @@ import { VerifyView } from "./verify-view.ts";
 const INTERVAL_MS = 1_000;
 const HIDDEN_INTERVAL_MS = 10_000;
 const CONNECT_AGAIN_MS = 1_000;
-/** A replica counts as answering for this long after its last reply to this page. */
-const ANSWERING_MS = 10_000;
+/** A connected replica counts as answering for this long after its last reply to this page. */
+const ANSWERING_MS = 3_000;
 /** Time for the browser to paint the first frame. */
 const DRAW_MS = 30;
 
@@ -50,10 +50,6 @@ function failureText(error: Error): [headline: string, detail: string] {
   // The browser throws this error if nothing is listening on the port.
   if (error instanceof TypeError) return ["kv ui has exited", "Start it again, and open the address that it prints."];
   return ["kv ui cannot read the status of the replicas", error.message];
-}
-
-function pause(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
 function bytesOf(base64: string | null): Uint8Array | null {
@@ -107,8 +103,6 @@ class Page {
   #keys: KeysView | null = null;
   #problem: string | null = null;
   #refused = false;
-  /** True once the page has had replies, or has failed to connect. */
-  #tried = false;
   #report: StatusReport | null = null;
   /** Until the reports have shown this, only the Keys and Rules pages send store commands. */
   #isStore = false;
@@ -186,7 +180,6 @@ class Page {
   async #connect(): Promise<void> {
     const { cluster, keyFile, secure } = this.#cluster;
     if (keyFile === null) {
-      this.#tried = true;
       write(byId("keys-page"), NO_KEY);
       return;
     }
@@ -201,7 +194,6 @@ class Page {
       } catch (error) {
         this.#problem = (error as Error).message;
         this.#refused = ["REFUSED", "NOT_PERMITTED"].includes((error as { code?: string }).code ?? "");
-        this.#tried = true;
         write(byId("keys-page"), this.#problem);
         await pause(CONNECT_AGAIN_MS);
       }
@@ -231,7 +223,6 @@ class Page {
     this.#writesFailed = writeMs === null ? (this.#writesFailed ?? 0) + 1 : 0;
     this.#refused = (readMs ?? writeMs) === null && (this.#refused || isKeyRefused(kv.replicas(), kv.view));
     for (const replica of replied) this.#repliedMs.set(replica, Date.now());
-    this.#tried = true;
   }
 
   async #watch(): Promise<void> {
@@ -259,21 +250,21 @@ class Page {
       const member = this.#kv?.view.members[at];
       return lastMs && member ? [{ signKey: hex(member.signKey), lastMs }] : [];
     });
-    const answering = [...this.#repliedMs].filter(([, repliedMs]) => nowMs - repliedMs <= ANSWERING_MS);
+    const answering = (this.#kv?.replicas() ?? []).filter(
+      ({ replica, connected }) => connected && nowMs - (this.#repliedMs.get(replica) ?? 0) <= ANSWERING_MS,
+    );
     const view = this.#kv?.view ?? sizesOf(this.#cluster);
     const picture = pictureOf({
       view,
       answers,
       local,
       verdicts: judge({ cluster, reports: answers, wrongAnswers, nowMs }),
-      answering: new Set(answering.map(([replica]) => replica)),
+      answering: new Set(answering.map(({ replica }) => replica)),
       problem: this.#problem,
       refused: this.#refused,
       writesFailed: this.#writesFailed,
     });
-    // Replicas that kv ui cannot reach may still respond to this page.
-    const isKnown = this.#tried || answers.some(({ status }) => status !== null);
-    if (isKnown) say(picture.tone, picture.headline, picture.detail, picture.serves);
+    say(picture.tone, picture.headline, picture.detail, picture.serves);
     const charts = {
       writes: this.#throughput.writes.line,
       reads: this.#throughput.reads.line,

@@ -1,6 +1,6 @@
 /**
  * Describes the cluster's health in words: a headline, a line for each replica, and what needs attention. All these
- * texts are here, so that tests need no browser.
+ * texts are here, so that tests need no browser. The headline follows from the rows.
  */
 
 import { explain, type Verdict } from "../../../admin/members/judge.ts";
@@ -9,13 +9,17 @@ import { cutOff, isVoting, needsNewLeader } from "../../../admin/members/serving
 import { credibleMaximum } from "../../../client/requests/quorum.ts";
 import { reachableOf, type View } from "../../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";
-import type { Condition, LocalReplica } from "../conditions.ts";
+import { type Condition, type LocalReplica, NO_ANSWER_YET } from "../conditions.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
 
 export type Tone = "good" | "busy" | "bad";
 
+/** Without a status, a replica is "unknown" if it answers this page or may still answer `kv ui`, else "silent". */
+type Presence = "reports" | "unknown" | "silent";
+
 export interface Row {
   readonly replica: number;
+  readonly presence: Presence;
   readonly tone: Tone;
   readonly leads: boolean;
   /** The replica's activity and lag. */
@@ -50,7 +54,7 @@ export interface Known {
   readonly answers: readonly StatusAnswer[];
   readonly local: readonly LocalReplica[] | null;
   readonly verdicts: readonly Verdict[];
-  /** The replicas that have recently responded to this page directly. */
+  /** The replicas that are connected to this page, and have just responded to it. */
   readonly answering: ReadonlySet<number>;
   readonly problem: string | null;
   /** The replicas refuse the key of this page. */
@@ -169,7 +173,8 @@ function stateText(
   if (own?.changing) return "is changing…";
   const condition = own && CONDITIONS[own.condition];
   if (condition) return condition;
-  if (!status) return answering.has(replica) ? `no status: ${problem}` : (problem ?? "not responding");
+  if (!status)
+    return answering.has(replica) ? `answers, but gives no status (${problem})` : (problem ?? "not responding");
   const state = status.state ?? "voting";
   const does = STATES[state] ?? state;
   if (lag < LAG_SHOWN) return does;
@@ -190,9 +195,12 @@ function rowsOf(known: Known, leader: number | null, liars: readonly number[]): 
     const lag = status ? Math.max(0, top - status.executed) : 0;
     const lies = liars.includes(replica);
     const works = status !== null && (status.state ?? "voting") === "voting";
+    const mayAnswer = !isDown(own) && (answering.has(replica) || answer.problem === NO_ANSWER_YET);
+    const presence = status ? "reports" : mayAnswer ? "unknown" : "silent";
     return {
       replica,
-      tone: lies || !status ? "bad" : works && lag < LAG_SHOWN ? "good" : "busy",
+      presence,
+      tone: lies || presence === "silent" ? "bad" : works && lag < LAG_SHOWN ? "good" : "busy",
       leads: replica === leader && status !== null,
       state: lies && status && !own?.changing ? "has lied" : stateText(answer, { answering, own, lag }),
       revision: status ? Number(status.revision).toLocaleString("en") : "",
@@ -213,9 +221,8 @@ function active({ state = "voting" }: ReportedStatus): boolean {
   return state !== "halted" && state !== "recovering";
 }
 
-function isDown(local: Known["local"], replica: number): boolean {
-  const own = local?.find((each) => each.replica === replica);
-  return own !== undefined && (own.changing || own.condition !== "running");
+function isDown(own: LocalReplica | null): boolean {
+  return own !== null && (own.changing || own.condition !== "running");
 }
 
 function toleranceText({ f, mode }: Known["view"], faulty: number): string {
@@ -245,10 +252,14 @@ export function pictureOf(known: Known): Picture {
   const liars = liarsOf(known);
   const rows = rowsOf(known, leader, liars);
   const notes = [...verdictNotes(known, liars), ...alarmNotes(known), ...connectionNotes(known)];
-  const silent = answers
-    .filter(({ replica, status }) => !status && (isDown(known.local, replica) || !answering.has(replica)))
-    .map(({ replica }) => replica);
-  const late = rows.filter(({ tone }) => tone === "busy").map(({ replica }) => replica);
+  const those = (fits: (row: Row) => boolean): number[] => rows.filter(fits).map(({ replica }) => replica);
+  const silent = those(({ presence }) => presence === "silent");
+  const unknown = those(({ presence }) => presence === "unknown");
+  const late = those(({ presence, tone }) => presence === "reports" && tone === "busy");
+  // A fresh write of this page proves a quorum, whatever the reports say.
+  const wrote =
+    known.writesFailed === 0 &&
+    those(({ replica, presence }) => presence !== "silent" && answering.has(replica)).length >= view.quorum;
   const idle = answers.filter(({ status }) => status && !isVoting(status)).map(({ replica }) => replica);
   const faulty = new Set([...liars, ...silent, ...idle]).size;
   const leads =
@@ -270,15 +281,14 @@ export function pictureOf(known: Known): Picture {
   }
   const apart = cutOff(answers, view);
   const absent = silent.length + idle.length;
-  // If this page's last write succeeded, the cluster has a quorum, whatever the reports say.
-  if (view.n - absent - apart.length < view.quorum && known.writesFailed !== 0) {
+  if (view.n - absent - apart.length < view.quorum && !wrote) {
     const isApart = view.n - absent >= view.quorum;
     const why = `${doNot(silent, "answer")}${doNot(idle, "vote")}${doNot(isApart ? apart : [], "reach enough others")}`;
     const what = idle.length > 0 ? "Writes" : "Reads and writes";
     const detail = `${why}${what} need ${view.quorum} of ${view.n} replicas, so they wait.`;
     return say("bad", "The cluster has no quorum", detail, false);
   }
-  if (absent > view.f && needsNewLeader(answers, [...silent, ...idle], view.rotation) && known.writesFailed !== 0) {
+  if (absent > view.f && needsNewLeader(answers, [...silent, ...idle], view.rotation) && !wrote) {
     const detail = `${doNot(silent, "answer")}${doNot(idle, "vote")}A leader change needs ${reachableOf(view)} of ${view.n} replicas, so writes wait.`;
     return say("bad", "The cluster cannot replace its leader", detail, false);
   }
@@ -290,10 +300,15 @@ export function pictureOf(known: Known): Picture {
     const detail = `${lied}, and ${cluster} tolerates ${tolerated}. Its answers may be wrong.`;
     return say("bad", "More replicas lie than this cluster tolerates", detail, false);
   }
+  const unheard = `${capital(named(unknown))} ${unknown.length === 1 ? "has" : "have"} not reported`;
+  if (view.n - absent - apart.length - unknown.length < view.quorum && !wrote)
+    return say("busy", "Checking the replicas…", `${unheard} yet.`, false);
   if (known.problem !== null || (known.writesFailed ?? 0) > WRITES_FAILED_MAX) {
-    const detail =
-      "The replicas report a quorum. Check that this browser can reach their client ports, and the rights of your key.";
-    return say("bad", "The cluster is not responding to this page", detail, false);
+    const advice =
+      late.length > 0
+        ? `${capital(named(late))} may have to catch up first.`
+        : "If this lasts, check that this browser can reach their client ports.";
+    return say("bad", "The cluster is not responding to this page", `The replicas report a quorum. ${advice}`, false);
   }
   if (liars.length > 0)
     return say("bad", lied, `A quorum agrees, so every answer is still correct. ${leads}${tolerance}`);
@@ -313,5 +328,6 @@ export function pictureOf(known: Known): Picture {
       `Reads and writes continue. ${leads}${tolerance}`,
     );
   }
+  if (unknown.length > 0) return say("busy", unheard, `Reads and writes continue. ${leads}`.trim());
   return say("good", `All ${word(view.n)} replicas agree`, `${leads}${tolerance}`);
 }

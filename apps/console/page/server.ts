@@ -11,14 +11,14 @@ export function tokenIn(hash: string): string | null {
   return /^#([\w-]{20,})$/.exec(hash)?.[1] ?? null;
 }
 
-/** Moves the token from the URL to session storage, so that it stays out of the history and survives a reload. */
+/** Moves the token from the URL to the browser's storage, so that it stays out of the history and serves new tabs. */
 export function takeToken(): string {
   const inAddress = tokenIn(location.hash);
   if (inAddress !== null) {
-    sessionStorage.setItem(TOKEN_STORAGE_KEY, inAddress);
+    localStorage.setItem(TOKEN_STORAGE_KEY, inAddress);
     history.replaceState(null, "", location.pathname);
   }
-  return inAddress ?? sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? "";
+  return inAddress ?? localStorage.getItem(TOKEN_STORAGE_KEY) ?? "";
 }
 
 export class Server {

@@ -42,16 +42,24 @@ export function textIn(bytes: Uint8Array): string | null {
   }
 }
 
+/** Null if no form can show the line ends. */
+export function shownText(text: string): Shown | null {
+  if (!text.includes("\r")) return { form: "text", text };
+  for (const form of ["crlf", "cr", "mixed"] as const) {
+    const shown = { form, text: text.replaceAll(LINE_ENDS[form][0], LINE_ENDS[form][1]) };
+    if (!shown.text.includes("\r") && storedText(shown) === text) return shown;
+  }
+  return null;
+}
+
+export function storedText({ form, text }: { form: Exclude<Shown["form"], "hex">; text: string }): string {
+  return form === "text" ? text : text.replaceAll(LINE_ENDS[form][1], LINE_ENDS[form][0]);
+}
+
 export function shownValue(bytes: Uint8Array): Shown {
   const text = textIn(bytes);
-  if (text !== null) {
-    if (!text.includes("\r")) return { form: "text", text };
-    for (const form of ["crlf", "cr", "mixed"] as const) {
-      const [stored, shown] = LINE_ENDS[form];
-      const typed: string = text.replaceAll(stored, shown);
-      if (!typed.includes("\r") && typed.replaceAll(shown, stored) === text) return { form, text: typed };
-    }
-  }
+  const shown = text === null ? null : shownText(text);
+  if (shown) return shown;
   const rows: string[] = [];
   const end = Math.min(bytes.length, HEX_BYTES_MAX);
   for (let at = 0; at < end; at += ROW_BYTES) rows.push(hexOf(bytes.subarray(at, Math.min(at + ROW_BYTES, end))));
@@ -75,25 +83,38 @@ export function charactersOf(bytes: Uint8Array): string {
 
 /** Null if the form is `hex` and the text is not a list of hexadecimal bytes. */
 export function bytesIn({ form, text }: Pick<Shown, "form" | "text">): Uint8Array | null {
-  if (form === "text") return new TextEncoder().encode(text);
-  if (form !== "hex") return new TextEncoder().encode(text.replaceAll(LINE_ENDS[form][1], LINE_ENDS[form][0]));
+  if (form !== "hex") return new TextEncoder().encode(storedText({ form, text }));
   const digits = text.replace(/\s/g, "");
   if (!/^(?:[0-9a-f]{2})*$/i.test(digits)) return null;
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 }
 
 /** One line for a list. Bytes that are not text are escaped as `\xff`, as in the output of `kv`. */
-export function lineOf(bytes: Uint8Array, charactersMax = 200): string {
+export function lineOf(bytes: Uint8Array, charactersMax = 200, oneLine = withoutBreaks): string {
   const start = bytes.subarray(0, charactersMax * 2);
   const text = textIn(start) ?? (start.length < bytes.length ? textIn(withoutCutCharacter(start)) : null);
-  const line = text === null ? escaped(start) : text.replace(/\r\n?|\n/g, "⏎").replaceAll("\t", " ");
+  const line = text === null ? escaped(start) : oneLine(text);
   return line.length > charactersMax || start.length < bytes.length ? `${line.slice(0, charactersMax)}…` : line;
+}
+
+function withoutBreaks(text: string): string {
+  return text.replace(/\r\n?|\n/g, "⏎").replaceAll("\t", " ");
+}
+
+/** Like `lineOf`, but keys that differ only in spaces or invisible characters look different. */
+export function keyLine(key: Uint8Array, charactersMax = 200): string {
+  const escapeSpaces = (text: string): string => visibleText(text).replace(/[^\S ]/g, codePoint);
+  return lineOf(key, charactersMax, escapeSpaces).replace(/^ | $| (?= )|(?<= ) /g, "␣");
+}
+
+function codePoint(character: string): string {
+  return `\\u{${character.codePointAt(0)?.toString(16)}}`;
 }
 
 /** Escapes invisible characters and bidirectional control characters. */
 export function visibleText(text: string): string {
   return text.replace(/[^\P{Cc}\t]|[\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
-    character === "\r" ? CR_SIGN : `\\u{${character.codePointAt(0)?.toString(16)}}`,
+    character === "\r" ? CR_SIGN : codePoint(character),
   );
 }
 

@@ -70,7 +70,12 @@ export class VerifyView {
       if (this.#files.length + files.length > FILES_MAX) {
         throw new Error(`This page checks at most ${FILES_MAX} files together. Clear it, or use kv verify.`);
       }
-      const all = [...this.#files, ...(await Promise.all(files.map(read)))];
+      const added = await Promise.all(files.map(read));
+      const earlier = this.#files.map(({ name, bytes }) => ({
+        name: added.some((file) => file.name === name) ? `${name} (as chosen earlier)` : name,
+        bytes,
+      }));
+      const all = [...added, ...earlier];
       await this.#check(all);
       this.#files = all;
       set(this.#clear, "hidden", all.length === 0);

@@ -6,7 +6,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { connect, connectAdministration, identityFromKeyFile } from "../../../client/index.ts";
+import { connectAdministration, identityFromKeyFile } from "../../../client/index.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
@@ -14,38 +14,17 @@ import { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import { writeStatement } from "../../../protocol/ordering/messages.ts";
 import { parseReceipt, receiptText } from "../../../protocol/proofs/receipt.ts";
 import { voteEvidenceText } from "../../../protocol/proofs/vote-evidence.ts";
-import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
-import { temporaryFolder } from "../../support/cluster.ts";
+import { CHROMIUM_MISSING } from "../../support/chromium.ts";
 import { eventually } from "../../support/eventually.ts";
-import { freeBasePort } from "../../support/ports.ts";
-import { compiled, Program } from "../../support/programs.ts";
+import { startConsole } from "./started.ts";
 
 const HTML = `<img src="x" onerror="document.title='hacked'"><script>document.title='hacked'</script>`;
-
-/** Starts a `kv dev` cluster, its console in a browser, and an SDK client. */
-async function start() {
-  const directory = join(temporaryFolder(), "dev");
-  const cluster = join(directory, "cluster.json");
-  const basePort = String(await freeBasePort(4));
-  const dev = new Program(compiled("cli/main"), ["dev", "--dir", directory, "--base-port", basePort]);
-  onTestFinished(async () => void (await dev.kill("SIGTERM")));
-  await dev.line((line) => line.includes("kv ui"), 60_000);
-  const ui = new Program(compiled("cli/main"), ["ui", "--no-open", "--cluster", cluster]);
-  onTestFinished(async () => void (await ui.kill("SIGTERM")));
-  const [url = ""] = /http:\S+/.exec(await ui.line((line) => line.includes("http://"), 60_000)) ?? [];
-  const kv = await connect({ cluster, timeoutMs: 20_000 });
-  onTestFinished(() => kv.close());
-  const browser = await Browser.start();
-  onTestFinished(() => browser.close());
-  await browser.open(url);
-  return { browser, directory, kv, ui, url };
-}
 
 test("the web console shows the cluster and its keys, edits keys without lost updates, and detects a lying replica", {
   timeout: 400_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
-  const { browser, kv, ui, url } = await start();
+  const { browser, change, kv, ui, url } = await startConsole();
   const read = async (key: string): Promise<string | null> => (await kv.get(key))?.value ?? null;
 
   await browser.shows(/All four replicas agree\s+Replica \d leads/);
@@ -165,12 +144,6 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   }
 
   // Without a quorum, a write may still happen later. The page then knows that it was its own write.
-  const change = (replica: number, condition: string) =>
-    browser.ask(`fetch("/api/replicas/${replica}", {
-      method: "POST",
-      headers: { Authorization: "Bearer " + sessionStorage.getItem("quorate-token") },
-      body: JSON.stringify({ condition: "${condition}" }),
-    })`);
   const late = await kv.put("late", "1");
   await open("late");
   await browser.shows(/late\s+revision \d+ · version 1/);
@@ -202,7 +175,7 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   await browser.shows(/All four replicas agree[\s\S]*One replica may fail[\s\S]*Replica 2 lied earlier/);
 
   // Without the token, the page is empty.
-  await browser.ask("sessionStorage.clear()");
+  await browser.ask("localStorage.clear()");
   await browser.open(url.replace(/#.*/, ""));
   await browser.shows(/The console cannot start\s+Open the full address that kv ui printed/);
   await browser.open(url);
@@ -241,7 +214,7 @@ test("the web console shows who wrote each key, downloads receipts, and verifies
   timeout: 400_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
-  const { browser, directory, kv } = await start();
+  const { browser, directory, kv } = await startConsole();
   const administration = await connectAdministration({
     cluster: join(directory, "cluster.json"),
     administrators: [join(directory, "admin.key")],
@@ -309,6 +282,10 @@ test("the web console shows who wrote each key, downloads receipts, and verifies
     ],
     /windows is valid[\s\S]*"color" = "red"[\s\S]*changed is NOT valid: the signature.*\s+empty is NOT valid.*\s+large is NOT valid: the file exceeds the maximum size/,
   );
+  // The verdict on a file that is chosen again comes first.
+  await check([saved("again", text)], /again is valid/);
+  await browser.choose("#files", [saved("again", text.replace(/^time 1/m, "time 2"))]);
+  await browser.shows(/again is NOT valid[\s\S]*again \(as chosen earlier\) is valid/);
   const liars = /(?:replica \d, key \w{8}: signed both notes\s+){3}/.source;
   await check(
     [red, saved("blue", forged(text, directory))],

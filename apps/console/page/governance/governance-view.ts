@@ -69,13 +69,15 @@ export class GovernanceView {
     if (this.#observed) patch(this.element, partiesPage(this.#observed, this.#command));
   }
 
-  /**
-   * Reloads the page and schedules the next refresh. Errors of the local server are ignored here, because main.ts shows
-   * them.
-   */
+  /** Reloads the page and schedules the next refresh. */
   async #refresh(route: GovernanceRoute): Promise<void> {
     const startMs = performance.now();
-    const { draw, failed } = (document.hidden ? null : await this.#read(route).catch(() => null)) ?? {};
+    const unread = ({ message: text }: Error) => ({
+      draw: () =>
+        route.type === "pending" ? [] : [heading(TITLES[route.type]), problemNote({ cause: "other", text })],
+      failed: true,
+    });
+    const { draw, failed } = (document.hidden ? null : await this.#read(route).catch(unread)) ?? {};
     if (route !== this.#route) return;
     if (draw) {
       this.#draw = draw;

@@ -225,9 +225,14 @@ function commandsFor(proposal: ProposalInfo, command: CommandOf): Child[] {
   const reject = command("To reject it (advisory only):", `proposal reject ${id}`);
   if (review.refusals.length > 0) return [reject];
   const file = `proposal-${id.slice(0, 12)}.json`;
+  const sign = `kv sign ${file} --cluster cluster.json`;
   const offline = [
     command("Write it to a file:", `proposal export ${id} ${file}`),
-    quiet("On the machine with the key, run ", make("code", {}, `kv sign ${file}`), ", and bring the file back."),
+    quiet(
+      "On the machine with the key and your cluster file, run ",
+      make("code", {}, sign),
+      ", and bring the file back.",
+    ),
     command("Send the approval:", `proposal import ${file}`),
   ];
   return [

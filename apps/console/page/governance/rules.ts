@@ -2,6 +2,7 @@
 import { quotedBytes } from "../../../../client/base/text.ts";
 import type { Kv } from "../../../../client/browser.ts";
 import { shownName } from "../../../../protocol/governance/names.ts";
+import { EVERY_PARTY } from "../../../../protocol/governance/rules.ts";
 import type { Child } from "../dom.ts";
 import { sizeText } from "../value-text.ts";
 import { fields, heading, quiet, section, table } from "./parts.ts";
@@ -12,9 +13,16 @@ export async function rulesPage(kv: Kv<Uint8Array> | null): Promise<() => Child[
   const keys = (...some: Uint8Array[]) => some.map((each) => (each.length ? quotedBytes(each) : "every key")).join(" ");
   const you = { name: shownName(me.name, me.id), party: me.party, reads: keys(...me.read), writes: keys(...me.write) };
   const rules = (all ?? me).rules.map(({ prefix, kind, shared }) => [keys(prefix), kind, shared ? "yes" : "no"]);
-  const usage = (all?.usage ?? [me.usage]).map(({ party, usedBytes: used, quotaBytes: quota, keys }) => {
-    return [party ?? "(no party)", sizeText(used), quota === null ? "unlimited" : sizeText(quota), `${keys}`];
-  });
+  const used = (all?.usage ?? [me.usage]).filter(({ party, usedBytes }) => party !== null || usedBytes > 0);
+  const usage = used.map(({ party, usedBytes, quotaBytes: quota, keys, inherited }) => [
+    party ?? "clients without a party, and joint writes",
+    sizeText(usedBytes) + (inherited ? `, and has inherited ${sizeText(inherited.bytes)} outside its quota` : ""),
+    quota === null ? "unlimited" : sizeText(quota),
+    `${keys}`,
+  ]);
+  for (const { party, bytes } of all?.quotas ?? [])
+    if (!used.some((each) => each.party === party))
+      usage.push([party === EVERY_PARTY ? "default for each party" : party, "", sizeText(bytes), ""]);
   const rows = (texts: string[][]) => texts.map((row) => ({ cells: row.map((cell) => [cell]) }));
   return () => [
     heading(

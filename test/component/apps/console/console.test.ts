@@ -66,13 +66,9 @@ test("the console's status poll does not wait for a slow replica, and uses its r
   const address = { host: "far.example", adminPort: 7_002 };
   const probe = async () =>
     (await ask({ id: 1, ...address }, { clusterId: "", timeoutMs: 5_000, asker: null })).problem;
-  expect([await probe(), await probe(), asked.length]).toEqual(["no answer in time", "no answer in time", 1]);
+  expect([await probe(), await probe(), asked.length]).toEqual(["no answer yet", "no answer yet", 1]);
   asked[0]?.({ replica: 1, ...address, status: null, problem: "the late answer" });
-  expect([await probe(), await probe(), await probe()]).toEqual([
-    "the late answer",
-    "the late answer",
-    "no answer in time",
-  ]);
+  expect([await probe(), await probe(), await probe()]).toEqual(Array(3).fill("the late answer"));
   expect(asked).toHaveLength(2);
 });
 

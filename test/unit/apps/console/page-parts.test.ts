@@ -8,7 +8,7 @@ import { roundUp, shortNumber, Throughput } from "../../../../apps/console/page/
 import { parentOf } from "../../../../apps/console/page/folders.ts";
 import { formattedJson } from "../../../../apps/console/page/formatted-json.ts";
 import { journeyOf } from "../../../../apps/console/page/stages.ts";
-import { bytesIn, lineOf, shownValue } from "../../../../apps/console/page/value-text.ts";
+import { bytesIn, keyLine, lineOf, shownValue } from "../../../../apps/console/page/value-text.ts";
 import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 64 });
@@ -50,6 +50,14 @@ describe("value display in the console", () => {
 
   test("truncates a value in a list and escapes its control characters", () => {
     expect(lineOf(Uint8Array.of(0x61, 0, 0xff))).toBe("a\\x00\\xff");
+    expect(["a b", " a ", "a  b", "a\tb", "a\u00a0b", "a\u200bb"].map((key) => keyLine(utf8(key)))).toEqual([
+      "a b",
+      "␣a␣",
+      "a␣␣b",
+      "a\\u{9}b",
+      "a\\u{a0}b",
+      "a\\u{200b}b",
+    ]);
     expect(lineOf(utf8("a\nb"))).toBe("a⏎b");
     expect(lineOf(utf8("ä".repeat(300)), 10)).toBe(`${"ä".repeat(10)}…`);
   });

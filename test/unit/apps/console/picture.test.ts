@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import type { Verdict } from "../../../../admin/members/judge.ts";
 import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
+import { NO_ANSWER_YET } from "../../../../apps/console/conditions.ts";
 import { ALARM_ADVICE } from "../../../../apps/console/page/alarm-advice.ts";
 import { type Known, named, pictureOf } from "../../../../apps/console/page/picture.ts";
 import type { ReportedStatus } from "../../../../protocol/status.ts";
@@ -72,15 +73,34 @@ describe("the console's cluster summary", () => {
     const one = [...everybody.slice(0, 3), answer(3, null)];
     const { headline, rows } = pictureOf(known(one, { answering: new Set([3]) }));
     expect(headline).not.toContain("does not answer");
-    expect(rows[3]).toMatchObject({ state: "no status: not running" });
+    expect(rows[3]).toMatchObject({ state: "answers, but gives no status (not running)" });
   });
 
   test("names no leader when no replica reports its status", () => {
     const answers = everybody.map(({ replica }) => answer(replica, null));
-    expect(pictureOf(known(answers, { answering: new Set([0, 1, 2, 3]) }))).toMatchObject({
-      headline: "All four replicas agree",
-      detail: "One replica may fail or even lie without affecting correctness.",
+    expect(pictureOf(known(answers, { answering: new Set([0, 1, 2, 3]), writesFailed: 0 }))).toMatchObject({
+      headline: "Replicas 0, 1, 2 and 3 have not reported",
+      detail: "Reads and writes continue.",
     });
+  });
+
+  test("has a headline that fits its rows, whatever this page has seen earlier", () => {
+    const kinds = [
+      answer,
+      (id: number) => answer(id, null),
+      (id: number) => ({ ...answer(id, null), problem: NO_ANSWER_YET }),
+    ];
+    for (let code = 0; code < 3 ** 4; code++) {
+      const answers = [0, 1, 2, 3].map((id) => (kinds[Math.floor(code / 3 ** id) % 3] as typeof answer)(id));
+      for (const writesFailed of [null, 0]) {
+        const { headline, serves, rows } = pictureOf(known(answers, { writesFailed }));
+        const count = (tone: string) => rows.filter((row) => row.tone === tone).length;
+        expect(headline === "All four replicas agree").toBe(count("good") === 4);
+        expect(headline === "The cluster has no quorum").toBe(count("bad") > 1);
+        expect(headline === "Checking the replicas…").toBe(count("bad") <= 1 && count("good") < 3);
+        expect(serves).toBe(count("good") >= 3);
+      }
+    }
   });
 
   test("reports an outage when the replicas run but are partitioned from each other", () => {
@@ -93,7 +113,7 @@ describe("the console's cluster summary", () => {
 
   test("judges availability by the console's own writes rather than by status reports", () => {
     const nobody = everybody.map(({ replica }) => answer(replica, null));
-    expect(pictureOf(known(nobody, { writesFailed: 0 })).serves).toBe(true);
+    expect(pictureOf(known(nobody, { writesFailed: 0, answering: new Set([0, 1, 2]) })).serves).toBe(true);
     expect(pictureOf(known(everybody, { writesFailed: 1 })).serves).toBe(true);
     expect(pictureOf(known(everybody, { writesFailed: 2 }))).toMatchObject({
       serves: false,

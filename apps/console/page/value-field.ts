@@ -1,0 +1,87 @@
+/** The field in which a value is edited. Its label says how its text stands for the stored bytes. */
+import { make, set, write } from "./dom.ts";
+import { bytesIn, charactersOf, LABELS, type Shown, shownText, shownValue, storedText } from "./value-text.ts";
+
+const UNSHOWABLE = "Nothing was pasted: this field cannot show both ␍ and mixed line ends. Use kv put.";
+
+export class ValueField {
+  readonly label = make("label", { for: "value" }, LABELS.text);
+  readonly input = make("textarea", { id: "value", spellcheck: "false", autocapitalize: "off", rows: 12 });
+  readonly #characters = make("pre", { "aria-hidden": "true", hidden: true });
+  readonly element = make("div", { class: "value" }, this.input, this.#characters);
+  #form: Shown["form"] = "text";
+  /** As it was read or saved. */
+  #unedited: Pick<Shown, "form" | "text"> = this.shown;
+
+  constructor(refuse: (why: string) => void) {
+    onPaste(this.input, (text) => this.#insert(text, refuse));
+  }
+
+  get shown(): Pick<Shown, "form" | "text"> {
+    return { form: this.#form, text: this.input.value };
+  }
+
+  /** Null for text that is not hexadecimal, although it must be. */
+  get bytes(): Uint8Array | null {
+    return bytesIn(this.shown);
+  }
+
+  get edited(): boolean {
+    return !this.shows(this.#unedited);
+  }
+
+  shows({ form, text }: Pick<Shown, "form" | "text">): boolean {
+    return form === this.#form && text === this.input.value;
+  }
+
+  show(value: Uint8Array): Shown {
+    const shown = shownValue(value);
+    this.markSaved(shown);
+    this.discard();
+    set(this.element, "class", shown.form === "hex" ? "value bytes" : "value");
+    set(this.#characters, "hidden", shown.form !== "hex");
+    write(this.#characters, shown.form === "hex" ? charactersOf(value) : "");
+    return shown;
+  }
+
+  markSaved(saved: Pick<Shown, "form" | "text">): void {
+    this.#unedited = saved;
+  }
+
+  discard(): void {
+    this.#fill(this.#unedited);
+  }
+
+  #fill({ form, text }: Pick<Shown, "form" | "text">): void {
+    this.#form = form;
+    this.input.value = text;
+    write(this.label, LABELS[form]);
+  }
+
+  /** Returns false if the browser's own paste, which can be undone, gives the same bytes. */
+  #insert(pasted: string, refuse: (why: string) => void): boolean {
+    const { value, selectionStart, selectionEnd, readOnly } = this.input;
+    const form = this.#form;
+    if (readOnly || form === "hex" || storedText({ form, text: pasted.replace(/\r\n?/g, "\n") }) === pasted)
+      return false;
+    const head = storedText({ form, text: value.slice(0, selectionStart) }) + pasted;
+    const tail = storedText({ form, text: value.slice(selectionEnd) });
+    const shown = shownText(head + tail);
+    if (shown) {
+      this.#fill(shown);
+      const caret = shown.form === "crlf" ? head.replaceAll("\r\n", "\n").length : head.length;
+      this.input.setSelectionRange(caret, caret);
+      this.input.dispatchEvent(new Event("input", { bubbles: true }));
+    } else refuse(UNSHOWABLE);
+    return true;
+  }
+}
+
+/** A browser changes the line ends of pasted or dropped text. `take` gets the original, and returns true to keep it. */
+export function onPaste(field: HTMLElement, take: (text: string) => boolean): void {
+  const offer = (event: Event, data: DataTransfer | null): void => {
+    if (take(data?.getData("text/plain") ?? "")) event.preventDefault();
+  };
+  field.addEventListener("paste", (event) => offer(event, event.clipboardData));
+  field.addEventListener("drop", (event) => offer(event, event.dataTransfer));
+}
