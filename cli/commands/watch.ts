@@ -1,13 +1,14 @@
 /**
- * `kv watch`: prints each change, or runs a command for it. Guarantees:
+ * `kv watch`: prints each change, or runs a command for each change or revision. Guarantees:
  * - Changes are handled one after the other, in their order.
+ * - With `--per-revision`, a command starts only when all changes of its revision have arrived.
  * - If a command fails, the watch ends, so that no change is skipped.
  * - The output of a command cannot control the terminal, because it may contain data from the store.
  */
 import { Command, Option } from "commander";
 import { onAbort } from "../../client/base/cancelling.ts";
 import type { Progress } from "../../client/commands/watch-types.ts";
-import { EMPTY } from "../../protocol/base/bytes.ts";
+import { EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { namer } from "../cluster/writer-names.ts";
@@ -29,6 +30,7 @@ interface WatchCommandOptions extends ArgumentForm {
   readonly prefix?: string;
   readonly fromRevision?: bigint;
   readonly initial?: true;
+  readonly perRevision?: true;
   readonly count?: number;
   readonly stamps?: true;
 }
@@ -40,10 +42,18 @@ interface Wanted {
   readonly initial?: boolean | undefined;
 }
 
-export interface Watcher {
-  watch(
-    options: Wanted & { readonly signal: AbortSignal; onLag(lagMs: number): void },
-  ): AsyncIterable<ShownChange | Progress>;
+/** The watched changes of one revision, or a put for each key that exists at it. */
+interface Revision {
+  readonly type: "revision" | "initial";
+  readonly revision: bigint;
+  readonly changes: readonly ShownChange[];
+}
+
+/** What one run of the command gets. */
+type Unit = ShownChange | Revision;
+
+export interface Watcher<T extends Unit = ShownChange> {
+  watch(options: Wanted & { readonly signal: AbortSignal; onLag(lagMs: number): void }): AsyncIterable<T | Progress>;
 }
 
 export function watchCommand(io: Io, end: (code: number) => void): Command {
@@ -59,9 +69,10 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
       parseRevision,
     )
     .addOption(new Option("--initial", "begin with a put for each existing key").conflicts("fromRevision"))
+    .option("--per-revision", "run COMMAND once for all changes of a revision, such as a deploy")
     .option(
       "--count <count>",
-      "exit after this many changes; existing keys do not count",
+      "exit after this many changes, or revisions with --per-revision; existing keys do not count",
       integerIn({ min: 0, max: Number.MAX_SAFE_INTEGER }),
     )
     .addOption(stampsOption())
@@ -78,7 +89,10 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
           "KV_WRITER_NAME, where available. The next change waits until COMMAND has exited. If COMMAND fails, the watch exits with the\n" +
           "same code, also if a signal to kv has ended it. To resume, pass the revision of that change to --from-revision.\n" +
           "--initial reads the existing keys at one revision, in key order; each shows the revision of its last write. A line with the\n" +
-          "revision of the read and the word progress ends them, unless there is a COMMAND. A watch cannot resume before that point.",
+          "revision of the read and the word progress ends them, unless there is a COMMAND. A watch cannot resume before that point.\n" +
+          "With --per-revision, COMMAND gets the changes on standard input, as the lines of -o json. Its variables are KV_REVISION and\n" +
+          "KV_CHANGE, which is revision. With --initial it first runs once for all existing keys, even if there are none; KV_CHANGE is\n" +
+          "then initial, and KV_REVISION is the revision of the read.",
         json:
           'one line per change, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
           '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
@@ -88,6 +102,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
           "kv watch --prefix config/ --initial",
           "kv watch greeting --from-revision 12 -o json",
           `kv watch --prefix config/ -- sh -c 'echo "$KV_KEY: $KV_CHANGE"'`,
+          "kv watch --prefix config/ --initial --per-revision -- cat",
         ],
       }),
     )
@@ -103,27 +118,26 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
         throw usageError(
           "the words after -- are a command to run, which needs KEY or --prefix before --; --prefix '' means all keys",
         );
+      if (options.perRevision && words === null)
+        throw usageError("--per-revision needs a command to run; put it after --");
       const stamps = options.stamps ?? (format === "json" && words === null);
-      const handle: Handler =
-        words !== null
-          ? (change, asked) => runFor(change, { words, io, globals, asked })
-          : async (change) => {
-              await writeOut(io, `${format === "json" ? changeJson(change) : changeLine(change, { stamps })}\n`);
-              return EXIT.OK;
-            };
+      const print: Handler<ShownChange> = async (change) => {
+        await writeOut(io, `${format === "json" ? changeJson(change) : changeLine(change, { stamps })}\n`);
+        return EXIT.OK;
+      };
       const onListed = async ({ revision }: Progress): Promise<void> => {
         if (words === null)
           await writeOut(io, `${format === "json" ? progressJson(revision) : progressLine(revision)}\n`);
       };
       const code = await withLastingKv(globals, io, async (kv, { asked }) => {
-        const handled = handleChanges(watcherOf(kv, stamps), {
-          io,
-          wanted,
-          handle,
-          onListed,
-          count: options.count,
-          asked,
-        });
+        const how = { io, wanted, onListed, count: options.count, asked };
+        const handled =
+          words === null
+            ? handleChanges(watcherOf(kv, stamps), { ...how, handle: print })
+            : handleChanges<Unit>((options.perRevision ? revisionWatcherOf : watcherOf)(kv, stamps), {
+                ...how,
+                handle: (unit) => runFor(unit, { words, io, globals, asked }),
+              });
         // Do not wait for the output, which may be blocked by a stalled reader.
         const ended = await (words ? handled : Promise.race([handled, whenAsked(asked)]));
         return ended || (asked.aborted ? null : EXIT.OK);
@@ -145,6 +159,29 @@ function watcherOf(kv: BytesKv, stamps: boolean): Watcher {
   };
 }
 
+function revisionWatcherOf(kv: BytesKv, stamps: boolean): Watcher<Revision> {
+  return {
+    async *watch({ initial, ...how }) {
+      let { fromRevision } = how;
+      const existing: ShownChange[] = [];
+      // `watchRevisions` cannot list the existing keys, so it continues after the revision at which they were read.
+      for await (const item of initial ? watcherOf(kv, stamps).watch({ ...how, initial }) : []) {
+        if (item.type !== "progress") {
+          existing.push(item);
+          continue;
+        }
+        yield { type: "initial", revision: item.revision, changes: existing.splice(0) };
+        yield item;
+        fromRevision = item.revision + 1n;
+        break;
+      }
+      const name = namer(kv, how.signal);
+      for await (const { revision, changes } of kv.watchRevisions({ ...how, fromRevision, stamps }))
+        yield { type: "revision", revision, changes: await Promise.all(changes.map(name)) };
+    },
+  };
+}
+
 /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE; CommandExit (usage) */
 function wantedOf(key: string | undefined, options: WatchCommandOptions): Wanted {
   const { prefix, fromRevision } = options;
@@ -156,12 +193,12 @@ function wantedOf(key: string | undefined, options: WatchCommandOptions): Wanted
 }
 
 /** An exit code other than 0 ends the watch. */
-type Handler = (change: ShownChange, asked: AbortSignal) => Promise<number>;
+type Handler<T extends Unit> = (change: T, asked: AbortSignal) => Promise<number>;
 
-interface Handling {
+interface Handling<T extends Unit> {
   readonly io: Pick<Io, "stderr">;
   readonly wanted: Wanted;
-  readonly handle: Handler;
+  readonly handle: Handler<T>;
   /** Called once, after the existing keys. */
   readonly onListed?: (progress: Progress) => Promise<void>;
   readonly count?: number | undefined;
@@ -169,9 +206,9 @@ interface Handling {
 }
 
 /** The exit code of the watch: 0 after a signal, unless that left a change unhandled. @throws QuorateError ABORTED */
-export async function handleChanges(
-  kv: Watcher,
-  { io, wanted, handle, onListed, count = Number.POSITIVE_INFINITY, asked }: Handling,
+export async function handleChanges<T extends Unit = ShownChange>(
+  kv: Watcher<T>,
+  { io, wanted, handle, onListed, count = Number.POSITIVE_INFINITY, asked }: Handling<T>,
 ): Promise<number> {
   let isBehind = false;
   const onLag = (lagMs: number): void => {
@@ -190,9 +227,11 @@ export async function handleChanges(
       const handled = await handle(change, asked);
       if (handled !== EXIT.OK) {
         // Resuming from the revision of an existing key would skip the older keys after it.
+        const [keys, changes] =
+          "changes" in change ? ["keys", "the changes"] : [`key ${printable(change.keyBytes)}`, "a change"];
         const what = isListing
-          ? `the existing key ${printable(change.keyBytes)}; start again with --initial`
-          : `a change at revision ${change.revision}`;
+          ? `the existing ${keys}; start again with --initial`
+          : `${changes} at revision ${change.revision}`;
         writeErr(io, `kv: the command exited with code ${handled} for ${what}\n`);
         return handled;
       }
@@ -211,18 +250,20 @@ interface Run {
   readonly asked?: AbortSignal;
 }
 
-export async function runFor(change: ShownChange, { words, io, globals, asked }: Run): Promise<number> {
-  const isPut = change.type === "put";
+export async function runFor(unit: Unit, { words, io, globals, asked }: Run): Promise<number> {
+  const change = "changes" in unit ? undefined : unit;
+  const put = unit.type === "put" ? unit : undefined;
+  const input = "changes" in unit ? utf8(unit.changes.map((each) => `${changeJson(each)}\n`).join("")) : put?.value;
   const env = environmentOf(io, globals, {
-    KV_CHANGE: change.type,
-    KV_KEY: keyVariable(change.keyBytes),
-    KV_KEY_BASE64: Buffer.from(change.keyBytes).toString("base64"),
-    KV_REVISION: String(change.revision),
-    KV_CREATE_REVISION: isPut ? String(change.createRevision) : undefined,
-    KV_VERSION: isPut ? String(change.version) : undefined,
-    KV_TIME_MS: change.timeMs?.toString(),
-    KV_WRITER: change.writer ?? undefined,
-    KV_WRITER_NAME: change.writerName ?? undefined,
+    KV_CHANGE: unit.type,
+    KV_KEY: change && keyVariable(change.keyBytes),
+    KV_KEY_BASE64: change && Buffer.from(change.keyBytes).toString("base64"),
+    KV_REVISION: String(unit.revision),
+    KV_CREATE_REVISION: put?.createRevision.toString(),
+    KV_VERSION: put?.version.toString(),
+    KV_TIME_MS: change?.timeMs?.toString(),
+    KV_WRITER: change?.writer ?? undefined,
+    KV_WRITER_NAME: change?.writerName ?? undefined,
   });
   const { stdout, stderr } = io;
   const stdio = ["pipe", stdout.isTTY ? "pipe" : "inherit", stderr.isTTY ? "pipe" : "inherit"] as const;
@@ -238,7 +279,7 @@ export async function runFor(change: ShownChange, { words, io, globals, asked }:
   });
   // The command may exit without reading the value.
   child.stdin?.on("error", () => {});
-  child.stdin?.end((isPut && change.value) || EMPTY);
+  child.stdin?.end(input ?? EMPTY);
   await Promise.all([escaped(child.stdout, stdout), escaped(child.stderr, stderr)]);
   const code = await ended;
   await ending;

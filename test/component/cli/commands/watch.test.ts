@@ -23,7 +23,7 @@ const put = (key: string | Uint8Array, value: string | Uint8Array, revision = 15
 });
 const quiet = { io: testIo(), wanted: {} };
 /** As the command runs it. */
-const handleChanges = async (kv: Watcher, options: Omit<Parameters<typeof handleUntil>[1], "asked">) =>
+const handleChanges = async (kv: Watcher, options: Omit<Parameters<typeof handleUntil<ShownChange>>[1], "asked">) =>
   (await interruptible(({ asked }) => handleUntil(kv, { ...options, asked }))) ?? 0;
 const deletion = (key: string): ShownChange => ({ type: "delete", keyBytes: utf8(key), revision: 16n });
 
