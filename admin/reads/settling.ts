@@ -70,13 +70,16 @@ export function settlePresent(
     const versions = pages.flatMap((page) => page.ranges[at] ?? []);
     const medianOf = (numberOf: (range: PresentRange) => number): number => median(versions.map(numberOf));
     return (
-      confirmed(versions, confirming) ?? {
-        more: medianOf(({ more }) => Number(more)) === 1,
-        modRevision: medianOf(({ modRevision }) => modRevision),
-        leased: medianOf(({ leased }) => leased),
-        value: null,
-        writers: [],
-        changingKeys: medianOf(keysIn),
+      confirmed(versions, pages.length) ?? {
+        isDisputed: true,
+        ...(confirmed(versions, confirming) ?? {
+          more: medianOf(({ more }) => Number(more)) === 1,
+          modRevision: medianOf(({ modRevision }) => modRevision),
+          leased: medianOf(({ leased }) => leased),
+          value: null,
+          writers: [],
+          changingKeys: medianOf(keysIn),
+        }),
       }
     );
   });

@@ -85,6 +85,8 @@ export function clientListOf(state: AccessState): ClientList {
 export type PresentRange = PresentPage["ranges"][number] & {
   /** Set if the answers differed. It is the median of their numbers of keys; `writers` and `value` are then unknown. */
   readonly changingKeys?: number;
+  /** Set if any answer differed. This range and another one may then show different moments. */
+  readonly isDisputed?: true;
 };
 
 export function keysIn({ writers, changingKeys }: PresentRange): number {

@@ -50,10 +50,17 @@ export function describeStatement(
   return { type, title: `an unknown change (${type})`, fields: [field("bytes", hex(body))], notes: [], fault };
 }
 
-export function descriptionLines({ title, fields, notes }: Pick<Description, "title" | "fields" | "notes">): string[] {
+export function descriptionLines(step: Pick<Description, "title" | "fields" | "difference" | "notes">): string[] {
+  const { title, difference, notes } = step;
+  const fields = step.fields.filter(({ label }) => !difference || label === "only if");
   const width = Math.max(0, ...fields.map(({ label }) => label.length));
   const values = fields.map(({ label, value }) => `  ${`${label}:`.padEnd(width + 1)} ${value}`);
-  return [title, ...values, ...notes.map((note) => `  note: ${note}`)];
+  return [
+    title,
+    ...values,
+    ...(difference ?? []).map((line) => `  ${line}`),
+    ...notes.map((note) => `  note: ${note}`),
+  ];
 }
 
 function whoIs(names: DescriptionContext["names"], key: Uint8Array | Digest): string {

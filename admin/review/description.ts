@@ -21,6 +21,12 @@ export interface Description {
    * replaces.
    */
   readonly fields: readonly Field[];
+  /**
+   * Only for a joint write that is not done: its operations as lines for a monospaced font. `+` begins a key that is
+   * added, `~` one that is changed, and `-` one that is removed; the lines of a long value follow, indented. Unchanged
+   * lines are left out only if a signed comparison pins the old value.
+   */
+  readonly difference?: readonly string[];
   /** The consequences of the change. */
   readonly notes: readonly string[];
   /** Risks that an approver could overlook. */
@@ -53,6 +59,8 @@ export interface DescriptionContext {
   readonly later?: readonly View[];
   /** True if the step is not executed yet, so that advice is useful. */
   readonly reviews?: boolean;
+  /** True if the reviewed step is done, so that `present` does not show what it replaced. */
+  readonly isDone?: boolean;
   /** The current state that the steps affect. Null if it could not be read. */
   readonly present?: Present | null | undefined;
   /** True if the state was left unread on purpose, as in a list of proposals. */

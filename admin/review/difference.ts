@@ -26,6 +26,7 @@ const INDENTATION = /^ {0,32}(?![ \p{M}]|$)/u;
 interface Piece {
   readonly text: string;
   readonly line: number;
+  readonly isWhole: boolean;
   readonly isLast: boolean;
 }
 
@@ -63,7 +64,12 @@ function piecesOf(text: string, { splits = true } = {}): Piece[] {
   return lines.flatMap((line, at) => {
     const pieces = (splits && (lines.length === 1 || line.length > PIECE_LENGTH_MAX) && line.match(PIECE)) || [line];
     const last = at === lines.length - 1 ? pieces.length - 1 : -1;
-    return pieces.map((piece, index) => ({ text: piece, line: at + 1, isLast: index === last }));
+    return pieces.map((piece, index) => ({
+      text: piece,
+      line: at + 1,
+      isWhole: pieces.length === 1,
+      isLast: index === last,
+    }));
   });
 }
 
@@ -86,7 +92,12 @@ function changedRows(older: readonly Piece[], newer: readonly Piece[]): string[]
     const [head, tail] = [at === 0 ? 0 : CONTEXT_LINES, at === runs.length - 1 ? 0 : CONTEXT_LINES];
     const omitted = count - head - tail;
     if (added || removed || omitted < 2) return rows(0, count);
-    return [...rows(0, head), `    (${omitted} unchanged lines)`, ...rows(count - tail, count)];
+    const isSplit = pieces.slice(first + head, first + count - tail).some(({ isWhole }) => !isWhole);
+    return [
+      ...rows(0, head),
+      `    (${omitted} unchanged ${isSplit ? "pieces" : "lines"})`,
+      ...rows(count - tail, count),
+    ];
   });
 }
 

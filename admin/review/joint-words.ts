@@ -1,10 +1,10 @@
 /**
  * Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the
- * current values.
+ * current values, and `difference` compares them with the new ones.
  */
 
 import { counted, formatBytes, quotedBytes } from "../../client/base/text.ts";
-import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import { hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import {
@@ -19,12 +19,24 @@ import {
 } from "../../protocol/governance/rules.ts";
 import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
-import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import type { PresentRange } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
+import { differenceLines, wholeLines } from "./difference.ts";
 import { quotedKey } from "./effects/phrases.ts";
 import { administeringParties } from "./parties.ts";
-import { guardedBy, idOf, listOutdated, listUnchecked, rangesAtStake, reachesPolicy } from "./present.ts";
+import {
+  guardedBy,
+  idOf,
+  listOutdated,
+  listUnchecked,
+  pinnedBy,
+  rangesAtStake,
+  reachesPolicy,
+  requiresLeases,
+} from "./present.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
@@ -54,10 +66,14 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";
   const ofPolicy = isHidden && ranges.some(reachesPolicy) ? ", including rules or quotas" : "";
   const isRepeated = new Set(ranges.map(idOf)).size < ranges.length;
+  const pinned = pinnedBy(conditions, context.present);
+  const changes =
+    context.reviews && !context.isDone ? operations.map((operation) => changeOf(context, operation, pinned)) : null;
   return {
     title: `${meanings[0]?.title ?? "write nothing"}${others}${ofPolicy}`,
-    fields: [...conditions.map(conditionField), ...operations.flatMap((operation) => fieldsOf(context, operation))],
-    notes: meanings.flatMap(({ notes = [] }) => notes),
+    fields: [...conditionFields(conditions), ...operations.flatMap((operation) => fieldsOf(context, operation))],
+    ...(changes && { difference: changes.flatMap(({ lines }) => lines) }),
+    notes: [...tally(changes ?? []), ...meanings.flatMap(({ notes = [] }) => notes)],
     warnings: [
       ...warn(outdated, (keys) => `this will be refused, because of a later write to ${keys}`),
       ...warn(
@@ -74,9 +90,29 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   };
 }
 
+/** The two comparisons with which a deploy guards a range share one sentence. */
+function conditionFields(conditions: readonly Comparison[]): Field[] {
+  return conditions.flatMap((condition, at) => {
+    if (guardText(conditions[at - 1], condition) !== null) return [];
+    const text = guardText(condition, conditions[at + 1]) ?? comparisonText(condition);
+    return { label: "only if", value: `${keysText(rangeOf(condition))}: ${text}` };
+  });
+}
+
+/** Null unless the sentence says everything that these comparisons sign. */
+function guardText(count: Comparison | undefined, cap: Comparison | undefined): string | null {
+  if (count?.target !== KEY_COUNT_TARGET || RELATIONS[count.relation] !== "=" || count.bytes.length > 0) return null;
+  if (!cap || TARGETS[cap.target] !== "modRevision" || RELATIONS[cap.relation] !== "<" || cap.bytes.length > 0)
+    return null;
+  if (cap.number === 0 || idOf(rangeOf(count)) !== idOf(rangeOf(cap))) return null;
+  if (count.number === 0 && cap.number === 1) return "there are none";
+  return `exactly ${counted(count.number, "key")}, none written after revision ${cap.number - 1}`;
+}
+
 /** An unused operand is signed too, so it is shown unless empty. */
-function conditionField(comparison: Comparison): Field {
+function comparisonText(comparison: Comparison): string {
   const { number, bytes } = comparison;
+  if (requiresLeases(comparison) && number === 0) return "at least 1 key, each with a lease";
   const target = [...TARGETS, "number of keys"][comparison.target] ?? `field ${comparison.target}`;
   const relation = RELATIONS[comparison.relation] ?? `relation ${comparison.relation}`;
   const usesBytes = target === "value" || target === "lease";
@@ -84,30 +120,66 @@ function conditionField(comparison: Comparison): Field {
     ...(!usesBytes || number > 0 ? [number] : []),
     ...(usesBytes || bytes.length > 0 ? [quotedBytes(bytes)] : []),
   ];
-  return { label: "only if", value: `${keysText(rangeOf(comparison))}: ${target} ${relation} ${operands.join(" ")}` };
+  return `${target} ${relation} ${operands.join(" ")}`;
+}
+
+const OUTCOMES = ["added", "changed", "removed"] as const;
+
+interface KeyChange {
+  /** Null for a range, a key that was not read, and an operation that leaves the value as it is. */
+  readonly outcome: (typeof OUTCOMES)[number] | null;
+  readonly lines: readonly string[];
+}
+
+function changeOf(
+  context: DescriptionContext,
+  operation: JointOperation,
+  pinned: (key: KeyRange) => boolean,
+): KeyChange {
+  const range = rangeOf(operation);
+  const found = context.present?.of(range);
+  if (operation.type === "deleteRange")
+    return { outcome: null, lines: [`- range: ${keysText(range)}${found ? `; now ${keysIn(context, range)}` : ""}`] };
+  const [writer] = found?.writers ?? [];
+  const isAbsent = found && !writer && !found.more && found.changingKeys === undefined;
+  const before = isAbsent ? null : (found?.value ?? undefined);
+  const after = operation.type === "put" ? operation.value : null;
+  const [head, ...rows] =
+    before && pinned(range) ? differenceLines(operation.key, before, after) : wholeLines(operation.key, before, after);
+  const remark =
+    found && before === undefined
+      ? `; now ${nowText(context, found)}`
+      : writer && latin1(writer.id) !== JOINT_WRITER
+        ? `; last written by ${whoWrote(context, writer.id)}`
+        : "";
+  const isSame = before && after && sameBytes(before, after);
+  const outcome = writer && !isSame ? (after ? "changed" : "removed") : isAbsent && after ? "added" : null;
+  return { outcome, lines: [`${head}${remark}`, ...rows] };
+}
+
+/** The screen has room for this even if the difference is long. */
+function tally(changes: readonly KeyChange[]): string[] {
+  if (changes.length < 2 || changes.some(({ outcome }) => outcome === null)) return [];
+  const counts = OUTCOMES.map((word) => `${changes.filter(({ outcome }) => outcome === word).length} ${word}`);
+  return [`${changes.length} keys: ${counts.join(", ")}`];
 }
 
 function fieldsOf(context: DescriptionContext, operation: JointOperation): Field[] {
   const range = rangeOf(operation);
   const found = context.present?.of(range);
-  const value = found?.value
-    ? quotedBytes(found.value)
-    : "a value that is too large to show, or that this key may not read";
-  const now =
-    operation.type === "deleteRange"
-      ? keysIn(context, range)
-      : found?.changingKeys !== undefined
-        ? "unknown, because the key keeps changing"
-        : found?.writers.length
-          ? `${value}, by ${whoWrote(context, found.writers[0]?.id)}`
-          : found?.more
-            ? "unchecked, because the review reads too many keys"
-            : "absent";
+  const now = found && (operation.type === "deleteRange" ? keysIn(context, range) : nowText(context, found));
   return [
     { label: operation.type === "deleteRange" ? "delete range" : operation.type, value: keysText(range) },
-    ...(found ? [{ label: "now", value: now }] : []),
+    ...(now ? [{ label: "now", value: now }] : []),
     ...(operation.type === "put" ? [{ label: "new", value: quotedBytes(operation.value) }] : []),
   ];
+}
+
+function nowText(context: DescriptionContext, { value, writers: [writer], more, changingKeys }: PresentRange): string {
+  if (changingKeys !== undefined) return "unknown, because the key keeps changing";
+  if (!writer) return more ? "unchecked, because the review reads too many keys" : "absent";
+  const shown = value ? quotedBytes(value) : "a value that is too large to show, or that this key may not read";
+  return `${shown}, by ${whoWrote(context, writer.id)}`;
 }
 
 function whoWrote({ names }: DescriptionContext, id: Uint8Array | undefined): string {

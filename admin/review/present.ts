@@ -1,6 +1,6 @@
 /** What a proposal would replace. None of it is signed, and it may change before the proposal is executed. */
 
-import { latin1 } from "../../protocol/base/bytes.ts";
+import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
@@ -121,6 +121,46 @@ export function guardedBy(
   return (range) => ids.has(idOf(range)) || frozen.some((each) => contains(each.range, range));
 }
 
+/**
+ * Tells which keys must still have the value that `present` shows when these conditions hold. Unlike `guardedBy`, it
+ * trusts no comparison that it could not check.
+ */
+export function pinnedBy(
+  conditions: readonly Comparison[],
+  present: Present | null | undefined,
+): (key: KeyRange) => boolean {
+  const guards = conditions.filter(
+    (condition) => judgeGuard(condition, present) === "sound" && listOutdated([condition], present).length === 0,
+  );
+  const frozen = withCounts(guards, conditions).filter(({ range, count }) => {
+    const found = present?.of(range);
+    return found && isExact(found) && keysIn(found) === count;
+  });
+  const ids = new Set(
+    conditions
+      .filter((each) => namesPresentValue(each, present))
+      .map(rangeOf)
+      .map(idOf),
+  );
+  // A disputed value may be older than the state that the range's guard was checked against.
+  return (key) =>
+    ids.has(idOf(key)) || (!present?.of(key)?.isDisputed && frozen.some(({ range }) => contains(range, key)));
+}
+
+function namesPresentValue(condition: Comparison, present: Present | null | undefined): boolean {
+  const [target, found] = [TARGETS[condition.target], present?.of(rangeOf(condition))];
+  if (!found?.value || RELATIONS[condition.relation] !== "=") return false;
+  if (target === "value") return sameBytes(condition.bytes, found.value);
+  return target === "modRevision" && condition.number === found.modRevision;
+}
+
+const isExact = ({ more, changingKeys }: PresentRange): boolean => !more && changingKeys === undefined;
+
+/** A deploy guards the gaps between its settings with this. It fails for a range without keys. */
+export function requiresLeases({ target, relation, bytes }: Comparison): boolean {
+  return TARGETS[target] === "lease" && RELATIONS[relation] === "!=" && bytes.length === 0;
+}
+
 function contains(outer: KeyRange, { from, to }: KeyRange): boolean {
   return outer.from <= from && (outer.to === null || (to !== null && to <= outer.to));
 }
@@ -150,7 +190,10 @@ export function listUnchecked(
   return [...rangesIn(operations), ...frozen].filter((range) => ids.delete(idOf(range)));
 }
 
-/** The ranges that were written or deleted after the revision that a condition requires. */
+/**
+ * The ranges that were written or deleted after the revision that a condition requires, or have a key without the lease
+ * that it requires.
+ */
 export function listOutdated(
   conditions: readonly Comparison[],
   present: Pick<Present, "of"> | null | undefined,
@@ -159,11 +202,11 @@ export function listOutdated(
   return conditions.flatMap((condition) => {
     const [range, relation] = [rangeOf(condition), RELATIONS[condition.relation]];
     const found = present?.of(range);
+    if (found && isExact(found) && requiresLeases(condition)) return found.leased < keysIn(found) ? [range] : [];
     if (!found || TARGETS[condition.target] !== "modRevision" || isInertPolicyKey(range, found)) return [];
     const highest = relation === "=" ? condition.number : relation === "<" ? condition.number - 1 : Infinity;
     const isGone = relation === "=" && highest > 0 && isOneKey(range) && found.modRevision === 0 && !found.more;
-    const isExact = !found.more && found.changingKeys === undefined;
-    const hasShrunk = isExact && keysIn(found) < (counts.get(idOf(range)) ?? 0);
+    const hasShrunk = isExact(found) && keysIn(found) < (counts.get(idOf(range)) ?? 0);
     return found.modRevision > highest || isGone || hasShrunk ? [range] : [];
   });
 }

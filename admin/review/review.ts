@@ -323,7 +323,7 @@ class DryRun implements NamedView {
     // The replicas repeat a party's REVOKE when its last seat goes.
     const isRepeated = (this.level ?? 0) >= SINCE.departures && partyRevocationIn(step)?.except === null;
     if (!isDone || isRepeated) this.remaining.push(step);
-    const description = describeStatement({ ...this.#context, reviews: true, later: this.later }, step);
+    const description = describeStatement({ ...this.#context, reviews: true, isDone, later: this.later }, step);
     this.steps.push(description);
     if (description.fault !== null) return void this.#refuse("STEP_INVALID", description.fault);
     if (step.type === "reconfigure") this.#reconfigure(decodeReconfiguration(step.body));

@@ -28,7 +28,9 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
     ...mainEffects
       .filter(({ text }) => ![...others, ...risks].some((each) => each.text === text))
       .map(({ text }) => `  ${text}`),
-    ...(isStandard(review) ? detailLines(review).map((line) => `  ${line}`) : []),
+    ...(isStandard(review)
+      ? [...bounded(changeLines(review), "the values"), ...detailLines(review)].map((line) => `  ${line}`)
+      : []),
     ...(hasKeys ? ["confirm each key with its owner, over a channel that the proposer does not control:"] : []),
     ...keyLines(keys.slice(0, KEYS_MAX)),
     ...(keys.length > KEYS_MAX ? [`  and ${counted(keys.length - KEYS_MAX, "more key")}; see --steps`] : []),
@@ -57,21 +59,25 @@ export function keyLines(keys: readonly Field[]): string[] {
   return keys.map(({ label, value }) => `  ${`${label}:`.padEnd(width)} ${value}`);
 }
 
+const bounded = (all: string[], what: string): string[] =>
+  rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN here`];
+
+/** The difference, unless the effects already say what is written, as for a rule. */
+export function changeLines({ steps, effects = [] }: Review): string[] {
+  return effects.some(({ code }) => code === "DATA") ? steps.flatMap(({ difference = [] }) => difference) : [];
+}
+
 /**
- * What the steps sign beyond their title, effects and keys, and the notes on the main steps. Of several changes, only
- * the last view stays.
+ * What the steps sign beyond their title, effects, keys and `changeLines`, and the notes on the main steps. Of several
+ * changes, only the last view stays.
  */
 export function detailLines(review: Review): string[] {
-  const { steps, effects = [], warnings } = review;
+  const { steps, warnings } = review;
   const main = steps.filter(({ type }) => !["name", "invite"].includes(type));
   const lastView = main.findLast(({ type }) => type === "reconfigure");
   const noted = new Set((lastView ? [lastView] : main).flatMap((step) => step.notes));
   const notes = [...noted].filter((note) => !warnings.some(({ text }) => text === note));
-  const written = effects.some(({ code }) => code === "DATA") ? main.flatMap((step) => step.fields) : [];
-  const bounded = (all: string[], what: string): string[] =>
-    rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN here`];
   return [
-    ...bounded(operationLines(written), "the values"),
     ...bounded(conditionLines(main.flatMap((step) => step.fields)), "the conditions"),
     ...bounded(listSubjects(review), "some steps"),
     ...bounded(
@@ -111,17 +117,6 @@ function listSubjects({ steps, keysToConfirm = [] }: Review): string[] {
       ? `${title}; key: ${key}`
       : `${type === "name" ? "key" : "client"}: ${key}`;
   });
-}
-
-/** One line for each operation. The present value is not the proposer's text, so it may be cut. */
-function operationLines(fields: readonly Field[]): string[] {
-  const lines: string[] = [];
-  for (const { label, value } of fields) {
-    if (label === "now") lines.push(`${lines.pop()}; now: ${shortened(value, 1)}`);
-    else if (label === "new") lines.push(`${lines.pop()}; new: ${value}`);
-    else if (label !== "only if") lines.push(`${label} ${value}`);
-  }
-  return lines;
 }
 
 /** If they are too many, the first of each kind stands for the others. */

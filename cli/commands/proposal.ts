@@ -74,7 +74,9 @@ function showCommand(io: Io): Command {
     .addHelpText(
       ...helpTail({
         notes:
-          "Everything except the names comes from the signed bytes. The note is the proposer's own text and is not verified.",
+          "Everything except names and old values comes from the signed bytes. The note is the proposer's own text and is not verified.\n" +
+          "A joint write shows the keys that it adds (+), changes (~) and removes (-). Unchanged lines of a value are left out only if a\n" +
+          "signed comparison pins the old value; the JSON has whole values.",
         json: PROPOSAL_JSON,
         examples: ["kv proposal show 7f3a"],
       }),

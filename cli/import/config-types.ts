@@ -48,7 +48,10 @@ function readTypes(kv: BytesKv, folder: Uint8Array, reading: Reading): Promise<E
     .catch((error: unknown) => (hasCode(error, "NOT_PERMITTED") ? null : Promise.reject(error)));
 }
 
-/** A part that was deployed by itself keeps its own types, unless the deploy deletes them. @throws CommandExit (usage) */
+/**
+ * A part that was deployed by itself keeps its own types, unless the deploy deletes them.
+ * @throws CommandExit (usage)
+ */
 export async function requireNoTypesBelow(kv: BytesKv, prefix: Uint8Array, { names }: FileTypes): Promise<void> {
   const folders = [
     ...new Set(

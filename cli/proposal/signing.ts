@@ -2,7 +2,7 @@
 
 import { Survey } from "../../admin/ballots/survey.ts";
 import { areAdministrators } from "../../admin/members/statements.ts";
-import { effectLines, stepLines, validityText } from "../../admin/review/review.ts";
+import { effectLines, type Review, stepLines, validityText } from "../../admin/review/review.ts";
 import {
   consent,
   countSigners,
@@ -39,8 +39,12 @@ export interface Submission {
 }
 
 function reviewText(command: Command, { review }: Draft, validity: boolean): string {
-  const fields = [...effectLines(review), ...(validity ? [validityText(review)] : []), ...stepLines(review)];
-  return screenText(command, review, { fields, above: [], validity });
+  const fieldsOf = (shown: Review): string[] => [
+    ...effectLines(shown),
+    ...(validity ? [validityText(shown)] : []),
+    ...stepLines(shown),
+  ];
+  return screenText(command, review, { fieldsOf, above: [], validity });
 }
 
 function stepsJson({ review: { steps, effects, warnings, risks } }: Draft, applied: boolean): object {

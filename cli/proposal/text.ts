@@ -19,16 +19,18 @@ export const warningsText = (warnings: readonly Finding[]): string =>
   linesText(warnings.map(({ text }) => `warning: ${text}`));
 
 /**
- * What an approver sees before the prompt. The signed `fields` come first: with `--steps`, if the steps are not
- * standard, or if the screen omits anything. `above` are lines that belong to the screen.
+ * What an approver sees before the prompt. The signed fields come first: with `--steps`, if the steps are not standard,
+ * or if the screen omits anything. With `--steps`, values are whole instead of a difference. `above` are lines that
+ * belong to the screen.
  */
 export function screenText(
   { options }: { readonly options: Pick<Command["options"], "steps"> },
   review: Review,
-  { fields = reviewLines(review), above = [`proposal ${review.id}`], validity = true } = {},
+  { fieldsOf = reviewLines, above = [`proposal ${review.id}`], validity = true } = {},
 ): string {
   const screen = screenLines(review, { validity });
-  const all = options.steps || !isStandard(review) || screen.some(isAbridged) ? [...fields, ""] : [];
+  const shown = options.steps ? { ...review, steps: review.steps.map(({ difference: _, ...step }) => step) } : review;
+  const all = options.steps || !isStandard(review) || screen.some(isAbridged) ? [...fieldsOf(shown), ""] : [];
   return linesText([...all, ...above, ...screen]);
 }
 

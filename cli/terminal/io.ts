@@ -83,12 +83,12 @@ export function writeErr({ stderr }: Pick<Io, "stderr">, text: string): void {
 }
 
 /**
- * Writes reviews and verdicts, which are also read in pagers and logs. All untrusted text in them is quoted, and lines
- * with quotes are wrapped even in a pipe.
+ * Writes reviews and verdicts, which are also read in pagers and logs. All untrusted text in them is quoted, or
+ * follows a line number in a difference. Such lines are wrapped even in a pipe.
  */
 export function writeReport(io: Io, to: "stdout" | "stderr", text: string): void {
   const columns = io[to].columns || io.stderr.columns || DEFAULT_COLUMNS;
-  const lines = text.split("\n").map((line) => (line.includes('"') ? folded(line, columns) : line));
+  const lines = text.split("\n").map((line) => (/"|^ [ +-]+\d+: /.test(line) ? folded(line, columns) : line));
   io[to].write(shownOn(io[to], lines.join("\n")));
 }
 

@@ -40,7 +40,9 @@ export function looksTyped(text: string): boolean {
   }
 }
 
-/** What YAML 1.2 makes of a scalar without quotes. Leading zeros and what JSON cannot say, such as `.inf`, stay text. */
+/**
+ * What YAML 1.2 makes of a scalar without quotes. Leading zeros and what JSON cannot say, such as `.inf`, stay text.
+ */
 export function jsonOfUnquoted(text: string): string {
   if (/^(|~|null|Null|NULL)$/.test(text)) return "null";
   if (JSON_LITERAL.test(text)) return text;

@@ -523,7 +523,7 @@ export const BUGS: readonly Mutation[] = [
     replace: 'if (key === undefined || type === "revoke") return [];',
   },
   {
-    name: "console-folds-a-long-value",
+    name: "console-folds-many-conditions",
     breaks: "authorization",
     rule: "11: the console shows the steps if its summary omits anything",
     foundBy: "test/unit/admin/screen-properties.test.ts",

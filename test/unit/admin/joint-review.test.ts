@@ -47,8 +47,8 @@ it("a proposed write is guarded by a comparison of each key, and its review show
   const text = shown({ type: "write", do: [op.put("fee", "3\n"), op.deleteRange({ prefix: "tmp/" })] });
   expect(text).toContain('step 1: put "fee", and 1 more change\n');
   expect(text).toMatch(/only if: +"fee": modRevision = 7\n +only if: +all keys under "tmp\/": modRevision < 8\n/);
-  expect(text).toMatch(/now: +"old", by bob\/app \(\w{8}\)\n +new: +"3\\u\{a\}"\n/);
-  expect(text).toMatch(/now: +3 keys: 3 by bob\/app/);
+  expect(text).toMatch(/~ "fee": "old" -> "3\\u\{a\}"; last written by bob\/app \(\w{8}\)\n/);
+  expect(text).toMatch(/- range: all keys under "tmp\/"; now 3 keys: 3 by bob\/app/);
   expect(text).not.toContain("warning");
 });
 

@@ -56,6 +56,17 @@ const CHANGES: Record<string, ProposedChange> = {
   "a long value": { type: "write", do: [op.put("fees/basic", "1".repeat(600))] },
   "seven values": { type: "write", do: SEVEN.map((at) => op.put(`fees/${at}`, at)) },
   "a condition": { type: "write", if: [compare("dave/veto").modRevision("=", 0n)], do: [op.put("fees/basic", "12")] },
+  "seven conditions": {
+    type: "write",
+    if: SEVEN.map((at) => compare(`veto/${at}`).modRevision("=", 0n)),
+    do: [op.put("fees/basic", "12")],
+  },
+  "a deploy's guard": {
+    type: "write",
+    if: [compare({ prefix: "new/" }).count("=", 0), compare({ prefix: "new/" }).modRevision("<", 1n)],
+    do: [op.put("new/a", "1\n2\n")],
+    compare: false,
+  },
   "a deletion": { type: "write", do: [{ type: "deleteRange", prefix: "names/" }] },
   "an offer": { type: "write", do: [op.put(".quorate/offer/names/elm", "bob")] },
   "a compaction": { type: "compact", revision: 2n },
@@ -180,7 +191,7 @@ test.each(Object.entries(CHANGES))(
 
 test("a value that does not fit is printed above the screen, which says so", async () => {
   const { review } = await proposed(cluster, CHANGES["a long value"] as ProposedChange);
-  expect(print(review)).toMatch(/new: +"1{600}"\n.*\n\nproposal .*READ THE REST ABOVE/s);
+  expect(print(review)).toMatch(/= "1{600}"\n.*\n\nproposal .*READ THE REST ABOVE/s);
 });
 
 test("a second condition on a written key is shown", async () => {

@@ -134,7 +134,7 @@ test("a few small writes show their values, even over a long one", async () => {
   const cluster = parties();
   cluster.tries("alice", put("alice/a", "x".repeat(400)));
   const screen = await screenOf({ type: "write", do: ["alice/a", "b", "c"].map((key) => op.put(key, "12")) }, cluster);
-  expect(screen.match(/new: "12"/g)).toHaveLength(3);
+  expect(screen.match(/(=|->) "12"/g)).toHaveLength(3);
 });
 
 test("a move shows a peer port that does not follow the client port", async () => {

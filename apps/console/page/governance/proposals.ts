@@ -5,7 +5,7 @@ import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import { isAbridged } from "../../../../admin/review/effects/phrases.ts";
 import { isStandard, SOLE_CONTROL } from "../../../../admin/review/finding.ts";
 import type { Finding, Review } from "../../../../admin/review/review.ts";
-import { detailLines, termText } from "../../../../admin/review/screen.ts";
+import { changeLines, detailLines, termText } from "../../../../admin/review/screen.ts";
 import { timeText } from "../../../../client/base/text.ts";
 import type { Named, ProposalLine } from "../../api.ts";
 import { addressOf } from "../address.ts";
@@ -97,9 +97,11 @@ function item(proposal: ProposalLine): HTMLElement {
 export function proposalPage(proposal: ProposalInfo, administrators: readonly Named[], command: CommandOf): Child[] {
   const { review, reason } = proposal;
   const commands = commandsFor(proposal, command);
+  const changes = changeLines(review);
   return [
     heading(headline(review.title), standing(proposal), reason === null ? null : `. ${sentence(reason)}`),
     review.mainEffects?.length ? section("Effect", effects(review.mainEffects)) : null,
+    changes.length > 0 ? section("Changes", difference(changes)) : null,
     review.keysToConfirm?.length ? section("Keys to confirm with their owner", fields(review.keysToConfirm)) : null,
     noteOf(review.note),
     findings(review),
@@ -116,6 +118,12 @@ function headline(title: string): string {
 
 function effects(all: readonly Pick<Finding, "text">[]): HTMLElement {
   return make("ul", { class: "effects" }, ...all.map(({ text }) => make("li", {}, ...effectParts(text))));
+}
+
+function difference(lines: readonly string[]): HTMLElement {
+  const toneOf = (line: string): string => (/^ *\+/.test(line) ? "added" : /^ *-/.test(line) ? "removed" : "equal");
+  const rows = lines.map((line) => make("li", { class: toneOf(line) }, make("code", {}, line)));
+  return make("ol", { class: "difference" }, ...rows);
 }
 
 /** Like `kv`, it hides the steps only if the rest of the page has all that they sign. */
