@@ -8,7 +8,7 @@ import { diffArrays } from "diff";
 import { counted, quoted, quotedBytes } from "../../client/base/text.ts";
 import { hex, textOf, utf8 } from "../../protocol/base/bytes.ts";
 
-/** Values up to this size share one line. */
+/** A new value up to this size reads better whole than as rows. */
 const SHORT_BYTES_MAX = 60;
 /** A longer old value is shown by its size, unless it is compared line by line. */
 const OLD_BYTES_MAX = 120;
@@ -37,7 +37,7 @@ export function differenceLines(key: Uint8Array, before: Uint8Array | null, afte
   if (before === null || after === null) return wholeLines(key, before, after);
   const [older, newer] = [textOf(before), textOf(after)];
   if (older === null || newer === null) return wholeLines(key, before, after);
-  const isShort = Math.max(before.length, after.length) <= SHORT_BYTES_MAX && isOneLine(older) && isOneLine(newer);
+  const isShort = after.length <= SHORT_BYTES_MAX && isOneLine(newer);
   const rows = isShort ? null : changedRows(piecesOf(older), piecesOf(newer));
   if (rows === null) return wholeLines(key, before, after);
   return [`~ ${quotedBytes(key)}: ${sizeOf(before)} -> ${sizeOf(after)}`, ...rows];

@@ -712,6 +712,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "true",
   },
   {
+    name: "unpinned-lines-left-out",
+    breaks: "authorization",
+    rule: "11: a difference leaves out lines only if a comparison pins the old value",
+    foundBy: "test/unit/admin/deploy-review.test.ts",
+    file: "admin/review/joint-words.ts",
+    find: "before && pinned(range)",
+    replace: "before",
+  },
+  {
     name: "future-compaction-approved",
     breaks: "authorization",
     rule: "11: a review refuses a compaction to a future revision",

@@ -8,6 +8,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { op } from "../../../client/index.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { compiled, isRunning, Program } from "../../support/programs.ts";
@@ -105,6 +106,37 @@ test("SIGTERM stops kv watch and its child processes, and also stops a kv watch 
   expect(ids.filter(isRunning)).toEqual([]);
   const lines = `mkfifo out; '${process.execPath}' '${KV}' watch --from-revision 1 >out & exec 3<out; head -c 1 <&3 >/dev/null; kill $!; wait $!`;
   expect((await started(cluster, "sh", ["-c", lines]).exited).code).toBe(0);
+});
+
+test("kv watch --per-revision runs its command once for each transaction, and resumes at a failed one", async () => {
+  const cluster = await TestCluster.start({ replicas: 1 });
+  const kv = await cluster.connect();
+  const deploy = (value: string) =>
+    kv
+      .txn()
+      .do(...Array.from({ length: 400 }, (_, at) => op.put(`c/${at}`, value.repeat(2_000))))
+      .commit();
+  const watch = (script: string, ...options: string[]): Program =>
+    kvOn(cluster, "watch", "--prefix", "c/", "--per-revision", ...options, "--", "sh", "-c", script);
+  const REPORT = 'echo "$KV_CHANGE $KV_REVISION $(grep -c .)"';
+  const outcomeOf = async (program: Program) => [(await program.exited).code, program.stdout];
+
+  const running = watch(REPORT, "--initial", "--count", "3");
+  await printed(running, "initial");
+  await deploy("a");
+  await kv.put("other", "1");
+  await deploy("b");
+  await kv.delete("c/0");
+  expect(await outcomeOf(running)).toEqual([0, "initial 0 0\nrevision 1 400\nrevision 3 400\nrevision 4 1\n"]);
+  expect(await outcomeOf(watch(REPORT, "--initial", "--count", "0"))).toEqual([0, "initial 4 399\n"]);
+
+  const failing = watch('test "$KV_REVISION" != 3', "--from-revision", "1");
+  expect([(await failing.exited).code, failing.stderr]).toEqual([1, expect.stringContaining("changes at revision 3")]);
+  const resumed = watch(REPORT, "--from-revision", "3", "--count", "2");
+  expect(await outcomeOf(resumed)).toEqual([0, "revision 3 400\nrevision 4 1\n"]);
+  const stamped = watch("cat", "--from-revision", "4", "--count", "1", "--stamps");
+  await stamped.exited;
+  expect(JSON.parse(stamped.stdout)).toMatchObject({ type: "delete", key: "c/0", writer: expect.any(String) });
 });
 
 test("kv watch exits with an error when a different cluster takes over the address", async () => {

@@ -124,6 +124,7 @@ describe("a kv usage error (exit code 2)", () => {
       ["watch", "k", "sh"],
       /too many arguments; put -- before the command/,
     ],
+    ["says that --per-revision needs a command", ["watch", "k", "--per-revision"], /needs a command to run/],
     [
       "says that a key and --prefix exclude each other in kv watch",
       ["watch", "k", "--prefix", "a"],

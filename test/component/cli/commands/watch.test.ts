@@ -153,7 +153,7 @@ describe("kv watch", () => {
 });
 
 describe("the command that kv watch runs for a change", () => {
-  const run = async (change: ShownChange, script: string, terminal = false) => {
+  const run = async (change: Parameters<typeof runFor>[0], script: string, terminal = false) => {
     const io = testIo({ terminal, env: { ...process.env, OUT: folder.in("out"), KV_VERSION: "inherited" } });
     const words = ["sh", "-c", script];
     const code = await runFor(change, { words, io, globals: { cluster: "other/cluster.json" } });
@@ -167,6 +167,13 @@ describe("the command that kv watch runs for a change", () => {
     expect(written()).toBe(`put a b 15 12 3 ${resolve("other/cluster.json")}\nx\0y`);
     expect((await run(deletion("$(id)"), script)).code).toBe(0);
     expect(written()).toBe(`delete $(id) 16  none ${resolve("other/cluster.json")}\n`);
+  });
+
+  test("gets the changes of a revision as JSON lines, and no variables of a single change", async () => {
+    const changes = [put("a", "x\ny", 16n), deletion("b")];
+    const script = `{ echo "$KV_CHANGE $KV_REVISION \${KV_KEY-none} \${KV_VERSION-none}"; cat; } >"$OUT"`;
+    await run({ type: "revision", revision: 16n, changes }, script);
+    expect(written()).toBe(`revision 16 none none\n${changes.map(changeJson).join("\n")}\n`);
   });
 
   test("gets a binary key escaped in KV_KEY and unaltered in KV_KEY_BASE64", async () => {
