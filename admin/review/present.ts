@@ -170,13 +170,15 @@ function withCounts(
   guards: readonly Comparison[],
   conditions: readonly Comparison[],
 ): { range: KeyRange; count: number }[] {
-  const isCap = ({ target, relation }: Comparison): boolean =>
-    TARGETS[target] === "modRevision" && RELATIONS[relation] === "<";
   const capped = new Set(guards.filter(isCap).map(rangeOf).map(idOf));
   return conditions
     .filter(({ target, relation }) => target === KEY_COUNT_TARGET && RELATIONS[relation] === "=")
     .map((condition) => ({ range: rangeOf(condition), count: condition.number }))
     .filter(({ range }) => capped.has(idOf(range)));
+}
+
+export function isCap({ target, relation }: Comparison): boolean {
+  return TARGETS[target] === "modRevision" && RELATIONS[relation] === "<";
 }
 
 /** The ranges that `present` lacks, so that their comparisons cannot be judged. */

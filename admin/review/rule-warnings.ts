@@ -13,7 +13,7 @@ import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../pro
 import { keysIn } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
 import { quotedKey } from "./effects/phrases.ts";
-import { guardedBy, idOf, type Present } from "./present.ts";
+import { guardedBy, idOf, isCap, type Present } from "./present.ts";
 
 const JOINT_FIRST = "set the rule to joint first, check the keys, and then set it to owned";
 
@@ -50,7 +50,11 @@ export function leaseWarnings(
   { conditions, operations }: Extract<JointWrite, { type: "txn" }>,
   present: Present | null | undefined,
 ): string[] {
-  const compared = conditions.map(rangeOf).filter((range) => present?.of(range)?.leased);
+  // A deletion cannot raise a revision.
+  const compared = conditions
+    .filter((each) => !isCap(each))
+    .map(rangeOf)
+    .filter((range) => present?.of(range)?.leased);
   const keys = [...new Set(compared.map((range) => rangeText(range, quotedKey)))].join(", ");
   const todo = `to set an owned rule, ${JOINT_FIRST}; for other writes under a joint rule, use --no-compare`;
   const ruled = operations.flatMap((operation) => {

@@ -7,12 +7,13 @@ import { Command, Option } from "commander";
 import type { JointChange } from "../../admin/route/joint-steps.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
-import { CONFIG_FORMATS, formatOfFile } from "../import/config-formats.ts";
+import { CONFIG_FORMATS, formatOfFile, NO_TYPES_OPTION } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
+import { invocationOf } from "../proposal/connection.ts";
 import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import type { Earlier } from "../restore/earlier.ts";
 import type { RestoreOptions } from "../restore/restoring.ts";
@@ -38,6 +39,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
         .choices(CONFIG_FORMATS)
         .conflicts("revision"),
     )
+    .option(...NO_TYPES_OPTION)
     .option("--keep-new", "do not delete keys that did not exist then")
     .addOption(
       new Option(
@@ -88,6 +90,8 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
       if (options.exitCode && !options.dryRun) throw usageError("--exit-code needs --dry-run");
       if (proposes(options) && (options.skipForbidden ?? options.allowSteps))
         throw usageError("--skip-forbidden and --allow-steps cannot be used with --propose");
+      if (options.propose && options.keysOnly && !options.dryRun)
+        throw usageError("--keys-only cannot be used with --propose, because a proposal shows all that is signed");
       const { keepsNew, restore } = await import("../restore/restoring.ts");
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const prefix = argumentIn(options.prefix ?? "", options, "--prefix");
@@ -108,7 +112,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
       const read = async (file: string): Promise<Earlier> => {
         if (!options.format) return await earlierFile(io, globals, { file, prefix, formerView }).catch(explain);
         const { earlierConfig } = await import("../restore/configuration.ts");
-        return await earlierConfig(io, file, { format: options.format, prefix });
+        return await earlierConfig(io, file, { format: options.format, prefix, types: options.types });
       };
       const saved = file === undefined ? null : await read(file);
       await withKv(globals, io, async (kv) => {
@@ -124,7 +128,11 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
           const todo = !saved && count > 0 ? "; if you mean that, add --delete-missing" : "";
           throw usageError(`${lack}${what}${loss}; nothing was changed${todo}`);
         }
-        const propose = (change: JointChange): Promise<void> => submitJoint(io, command, change, { reuses: true });
+        const propose = async (change: JointChange | null): Promise<void> => {
+          const { warnOfRivals } = await import("../restore/rivals.ts");
+          await warnOfRivals({ ...invocationOf(io, command), options }, prefix, change);
+          if (change) await submitJoint(io, command, change, { reuses: true });
+        };
         const changes = await restore(kv, { io, format, prefix, earlier, options, propose });
         if (options.exitCode && changes > 0) end(EXIT.NOT_FOUND);
       });

@@ -6,7 +6,15 @@ export type ConfigFormat = (typeof CONFIG_FORMATS)[number];
 export interface ConfigOptions {
   readonly format: ConfigFormat;
   readonly prefix: Uint8Array;
+  /** False stores only the plain keys. */
+  readonly types?: boolean | undefined;
 }
+
+export const NO_TYPES_OPTION = [
+  "--no-types",
+  "store a configuration as plain keys, without .kv-types; its values are then exported as strings",
+] as const;
+export const UNTYPED = "to store only plain keys, add --no-types";
 
 /** A file is checked as a whole, which takes many times its size in memory. */
 export const CONFIG_BYTES_MAX = 4 * 1024 * 1024;

@@ -13,6 +13,7 @@ import {
 } from "../../protocol/config/deployed-settings.ts";
 import { jsonFaults, lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
+import { UNTYPED } from "./config-formats.ts";
 import { type Entry, jsonText, List, Literal, NULL, TOO_DEEP, type Value } from "./config-values.ts";
 
 /** `JSON.parse` would round numbers, and reorder names. @throws LineError */
@@ -59,7 +60,7 @@ export interface FileTypes {
 }
 
 /** Fills `types` as it goes. @throws LineError */
-export function* settingsOf(root: Value, types: FileTypes): Generator<Setting> {
+export function* settingsOf(root: Value, types: FileTypes | null): Generator<Setting> {
   // The file has only comments or document markers.
   if ((root instanceof Literal ? root.text : root) === "") return;
   if (!Array.isArray(root)) throw new LineError("the file is not an object of names and values");
@@ -69,16 +70,16 @@ export function* settingsOf(root: Value, types: FileTypes): Generator<Setting> {
     for (const entry of entries) {
       const [name, { value }] = [path + entry.name, entry];
       if (Array.isArray(value) && value.length > 0) {
-        note(types, name, { ...entry, value: [] }, depth === 0);
+        if (types) note(types, name, { ...entry, value: [] }, depth === 0);
         yield* flatten(value, `${name}/`, depth + 1);
         continue;
       }
       const text = typeof value === "string" ? value : value instanceof Literal ? value.text : null;
       // This comes first, because it bounds what aliases expand to.
       const stored = text ?? storedText(name, value, depth + 1);
-      note(types, name, entry);
+      if (types) note(types, name, entry);
       // Without types, `kv export --nested` takes such text for null, an object or a list.
-      types.isNeeded ||= typeof value !== "string" || (/^[[{n]/.test(value) && looksTyped(value));
+      if (types) types.isNeeded ||= typeof value !== "string" || (/^[[{n]/.test(value) && looksTyped(value));
       yield [name, stored];
     }
   }
@@ -89,7 +90,7 @@ export function* settingsOf(root: Value, types: FileTypes): Generator<Setting> {
 function note(types: FileTypes, name: string, entry: Entry, isSection = false): void {
   const shown = (): string => quoted(name.slice(0, 100));
   if (isTypesName(name)) throw new LineError(`kv needs the name ${shown()} for the types of settings; rename it`);
-  if (types.names.has(name)) throw new LineError(`${shown()} appears twice; remove one`);
+  if (types.names.has(name)) throw new LineError(`${shown()} appears twice; remove one, or ${UNTYPED}`);
   types.names.set(name, entry.name);
   const [unquoted, strings] = [new Set<string>(), new Set<string>()];
   const collect = (value: Value): void => {
@@ -105,7 +106,7 @@ function note(types: FileTypes, name: string, entry: Entry, isSection = false): 
   collect([entry]);
   if ([...unquoted].some((text) => text !== "" && strings.has(text))) {
     const why = "a word such as no, or a number, appears with and without quotes, and parsers disagree on the latter";
-    throw new LineError(`in ${shown()}, ${why}; put it in quotes, or write true or false`);
+    throw new LineError(`in ${shown()}, ${why}; put it in quotes, write true or false, or ${UNTYPED}`);
   }
   const exception = {
     ...(isSection ? { section: true as const } : {}),

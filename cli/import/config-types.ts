@@ -1,20 +1,25 @@
 /** Reads and updates the key that keeps the types of a configuration (protocol/config/deployed-settings.ts). */
 import type { Entry } from "../../client/base/kv-types.ts";
-import { concat, latin1, textOf, utf8 } from "../../protocol/base/bytes.ts";
-import { hasCode } from "../../protocol/base/errors.ts";
+import { concat, latin1, sameBytes, textOf, utf8 } from "../../protocol/base/bytes.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import {
   DEPTH_MAX,
+  DeployedSettings,
   type Exceptions,
   exceptionsText,
   folderEnds,
+  isTypesName,
+  JSON_LITERAL,
   parseExceptions,
   TYPES_NAME,
   type TypesAbove,
 } from "../../protocol/config/deployed-settings.ts";
+import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { usageError } from "../terminal/exit.ts";
 import { printable } from "../terminal/text.ts";
+import { UNTYPED } from "./config-formats.ts";
 import type { FileTypes } from "./config-object.ts";
 
 export const typesKeyOf = (prefix: Uint8Array): Uint8Array => concat([prefix, utf8(TYPES_NAME)]);
@@ -25,21 +30,20 @@ interface Reading {
   readonly revision?: bigint | undefined;
 }
 
-function exceptionsIn(key: Uint8Array, value: Uint8Array): Exceptions {
-  return parseExceptions(textOf(key) ?? TYPES_NAME, textOf(value) ?? "");
-}
-
-/** Null if no folder around the prefix has types that this client can read. */
+/** Null unless the nearest key of types lies above the prefix, and this client can read it. */
 export async function readTypesAbove(kv: BytesKv, prefix: Uint8Array, reading: Reading): Promise<TypesAbove | null> {
-  const ends = folderEnds(latin1(prefix)).filter(
-    (end, at) => end < prefix.length && at <= DEPTH_MAX && end + TYPES_NAME.length <= KEY_BYTES_MAX,
+  const ends = [...new Set([...folderEnds(latin1(prefix)).slice(0, DEPTH_MAX + 1), prefix.length])].filter(
+    (end) => end + TYPES_NAME.length <= KEY_BYTES_MAX,
   );
   const entries = await Promise.all(ends.map((end) => readTypes(kv, prefix.subarray(0, end), reading)));
   const at = entries.findLastIndex(Boolean);
   const [value, path] = [entries[at]?.value, textOf(prefix.subarray(ends[at]))];
-  return value && path !== null
-    ? { path, exceptions: exceptionsIn(typesKeyOf(prefix.subarray(0, ends[at])), value) }
-    : null;
+  try {
+    return value && path ? { path, exceptions: parseExceptions(TYPES_NAME, textOf(value) ?? "") } : null;
+  } catch {
+    // Whoever may write above a prefix must be unable to stop its exports.
+    return null;
+  }
 }
 
 function readTypes(kv: BytesKv, folder: Uint8Array, reading: Reading): Promise<Entry<Uint8Array> | null> {
@@ -52,7 +56,7 @@ function readTypes(kv: BytesKv, folder: Uint8Array, reading: Reading): Promise<E
  * A part that was deployed by itself keeps its own types, unless the deploy deletes them.
  * @throws CommandExit (usage)
  */
-export async function requireNoTypesBelow(kv: BytesKv, prefix: Uint8Array, { names }: FileTypes): Promise<void> {
+async function requireNoTypesBelow(kv: BytesKv, prefix: Uint8Array, { names }: FileTypes): Promise<void> {
   const folders = [
     ...new Set(
       [...names.keys()].flatMap((name) =>
@@ -69,30 +73,66 @@ export async function requireNoTypesBelow(kv: BytesKv, prefix: Uint8Array, { nam
     const folder = some[(await Promise.all(some.map((each) => readTypes(kv, each, {})))).findIndex(Boolean)];
     if (!folder) continue;
     const todo = "give its settings with that --prefix, or deploy everything with kv restore, without --keep-new";
-    throw usageError(`${printable(folder)} has a file of its own; nothing was changed; ${todo}`);
+    throw usageError(`${printable(folder)} has a file of its own; nothing was changed; ${todo}; ${UNTYPED}`);
   }
 }
 
-/** `kept` is the present value, if settings that the file lacks stay. Null if the prefix needs no such key. */
-export async function typesValueOf(
-  kv: BytesKv,
-  { prefix, types, kept }: { prefix: Uint8Array; types: FileTypes; kept: Uint8Array | undefined },
-  reading: Reading = {},
-): Promise<Uint8Array | null> {
+interface Typing {
+  readonly prefix: Uint8Array;
+  readonly types: FileTypes;
+  /** The value of the prefix's key of types. */
+  readonly present: Uint8Array | undefined;
+  /** The keys that the file lacks stay. */
+  readonly merges: boolean;
+}
+
+/** Null if the prefix needs no such key. @throws CommandExit (usage), QuorateError DECODE_FAILED */
+export async function typesValueOf(kv: BytesKv, file: Typing, reading: Reading = {}): Promise<Uint8Array | null> {
+  const { prefix, types, present, merges } = file;
+  if (merges) await requireNoTypesBelow(kv, prefix, types);
+  const above = present ? null : await readTypesAbove(kv, prefix, reading);
   // Under another file's key, a string could pass for a number.
   const hasLookalikes = [...types.exceptions.values()].some(({ string }) => string);
-  const isCovered = kept || (hasLookalikes && (await readTypesAbove(kv, prefix, reading)));
-  if (!types.isNeeded && !isCovered) return null;
-  const others = kept ? [...exceptionsIn(typesKeyOf(prefix), kept)].filter(([name]) => !types.names.has(name)) : [];
-  return utf8(exceptionsText(new Map([...others, ...types.exceptions])));
+  if (!types.isNeeded && !present && !(above && hasLookalikes)) return null;
+  if (!merges) return utf8(exceptionsText(types.exceptions));
+
+  const earlier: Exceptions = present
+    ? parseExceptions(textOf(typesKeyOf(prefix)) ?? TYPES_NAME, textOf(present) ?? "")
+    : new Map();
+  for (const [name, exception] of above?.exceptions ?? [])
+    if (above && name.startsWith(above.path)) earlier.set(name.slice(above.path.length), exception);
+  const before = present ? typedBy(earlier) : new DeployedSettings([], above);
+  // Strings need no new section, so parties can add theirs although another owns the key.
+  const own = [...types.exceptions].filter(
+    ([name, { string }]) => types.isNeeded || !present || (string ? before.hasTypes(name) : earlier.get(name)?.section),
+  );
+  const exceptions = new Map([...[...earlier].filter(([name]) => !types.names.has(name)), ...own]);
+  const typesMore = !present || own.some(([name, { section }]) => section && !earlier.get(name)?.section);
+  if (typesMore) {
+    const after = typedBy(exceptions);
+    for await (const { key, value, lease } of entriesWithLeases(kv, { prefix, ...reading })) {
+      const [name, text] = [textOf(key.subarray(prefix.length)), textOf(value)];
+      if (name === null || text === null || lease || types.names.has(name) || isTypesName(name)) continue;
+      if (before.jsonOf(name, text) === after.jsonOf(name, text)) continue;
+      // A key that stays must keep its meaning. Without types, `--nested` takes other JSON text for what it is.
+      if (before.hasTypes(name)) exceptions.set(name, before.exceptionOf(name));
+      else if (JSON_LITERAL.test(text)) exceptions.set(name, { string: true });
+    }
+  }
+  return utf8(exceptionsText(exceptions));
+}
+
+function typedBy(exceptions: Exceptions): DeployedSettings {
+  return new DeployedSettings([[TYPES_NAME, exceptionsText(exceptions)]]);
 }
 
 /** For `kv import`. The key never expires, because other settings may depend on it. @throws QuorateError CONFLICT */
 export async function mergeTypes(kv: BytesKv, prefix: Uint8Array, types: FileTypes): Promise<void> {
-  const key = typesKeyOf(prefix);
-  await requireNoTypesBelow(kv, prefix, types);
   const present = await readTypes(kv, prefix, {});
-  const value = await typesValueOf(kv, { prefix, types, kept: present?.value });
-  if (value && (!present || Buffer.compare(value, present.value) !== 0))
-    await kv.put(key, value, { ifRevision: present?.modRevision ?? 0n });
+  const value = await typesValueOf(kv, { prefix, types, present: present?.value, merges: true });
+  if (!value || (present && sameBytes(value, present.value))) return;
+  await kv.put(typesKeyOf(prefix), value, { ifRevision: present?.modRevision ?? 0n }).catch((error: unknown) => {
+    if (!hasCode(error, "NOT_PERMITTED")) throw error;
+    throw new QuorateError(error.code, `${error.message}; ${UNTYPED}`, error.detail, error);
+  });
 }

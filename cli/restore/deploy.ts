@@ -8,25 +8,23 @@ import { REQUEST_BYTES_MAX, TXN_COMPARED_KEYS_MAX, TXN_LIST_MAX, TXN_PARTS_MAX }
 import type { BytesKv } from "../cluster/session.ts";
 import { awaitsHistory } from "../import/records.ts";
 import { printable } from "../terminal/text.ts";
-import { type Change, operationOf } from "./changes.ts";
-import { type Guard, readGuard } from "./guard.ts";
+import { operationOf } from "./changes.ts";
+import { type Guard, type Guarded, readGuard } from "./guard.ts";
 
-/** Leased keys that appear and disappear can fail the guard. A new guard then allows for them. */
+/** Loose keys that appear and disappear can fail the guard. A new guard then allows for them. */
 const ATTEMPTS_MAX = 64;
 /** What the encoding adds to each operation or condition, and to the request. */
 const PART_BYTES = 24;
 const HEAD_BYTES = 4_096;
 
-export interface Deploy {
-  readonly prefix: Uint8Array;
-  readonly changes: readonly Change[];
+export interface Deploy extends Guarded {
   readonly guard: Guard;
 }
 
 /** Why one transaction cannot hold the deploy, or null. */
 export function excessOf({ changes, guard: { conditions, keys } }: Deploy): string | null {
   if (keys > TXN_COMPARED_KEYS_MAX) return `it can guard ${TXN_COMPARED_KEYS_MAX} keys, and the prefix has ${keys}`;
-  if (conditions.length > TXN_LIST_MAX) return "too many keys with a lease lie between the settings";
+  if (conditions.length > TXN_LIST_MAX) return "too many other keys lie between the settings";
   const most = TXN_PARTS_MAX - conditions.length - Math.ceil(changes.length / TXN_LIST_MAX);
   if (changes.length > most) return `it can make ${most} changes, and there are ${changes.length}`;
   const sizes = [
@@ -37,8 +35,11 @@ export function excessOf({ changes, guard: { conditions, keys } }: Deploy): stri
   return bytes > REQUEST_BYTES_MAX ? `it can have ${REQUEST_BYTES_MAX} bytes, and would have ${bytes}` : null;
 }
 
-/** `onWait` is as for `makeChanges`. @throws QuorateError CONFLICT, and the errors of a transaction */
-export async function deploy(kv: BytesKv, planned: Deploy, onWait: (why: string) => void): Promise<void> {
+/**
+ * Returns false if loose keys have failed every attempt. `onWait` is as for `makeChanges`.
+ * @throws QuorateError CONFLICT, and the errors of a transaction
+ */
+export async function deploy(kv: BytesKv, planned: Deploy, onWait: (why: string) => void): Promise<boolean> {
   const { prefix, changes } = planned;
   const lists = Array.from({ length: Math.ceil(changes.length / TXN_LIST_MAX) }, (_, at) =>
     kv.txn().do(...changes.slice(at * TXN_LIST_MAX, (at + 1) * TXN_LIST_MAX).map(operationOf)),
@@ -47,16 +48,16 @@ export async function deploy(kv: BytesKv, planned: Deploy, onWait: (why: string)
   for (let attempt = 1, waits = 0; attempt <= ATTEMPTS_MAX && guard.version === planned.guard.version; ) {
     try {
       const transaction = kv.txn().if(...guard.conditions);
-      if ((await transaction.do(...lists).commit()).succeeded) return;
+      if ((await transaction.do(...lists).commit()).succeeded) return true;
     } catch (error) {
       if (await awaitsHistory(error, waits++ === 0 ? onWait : undefined)) continue;
       throw error;
     }
     attempt++;
-    guard = await readGuard(kv, { prefix, changes });
+    guard = await readGuard(kv, planned);
   }
-  const what = guard.version === planned.guard.version ? "leased keys keep replacing each other" : "a key has changed";
-  const message = `under ${printable(prefix)}, ${what} since the preview; nothing was changed; run the command again`;
+  if (guard.version === planned.guard.version) return false;
+  const message = `under ${printable(prefix)}, a key has changed since the preview; nothing was changed; run the command again`;
   throw new QuorateError("CONFLICT", message);
 }
 

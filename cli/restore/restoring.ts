@@ -1,15 +1,15 @@
 /** The course of `kv restore` once its source is read: plan, judge, preview, and then write or propose. */
 import { differenceLines } from "../../admin/review/difference.ts";
-import type { JointChange } from "../../admin/route/joint-steps.ts";
-import { bytesField, latin1 } from "../../protocol/base/bytes.ts";
+import { type JointChange, jointStep } from "../../admin/route/joint-steps.ts";
+import { bytesField, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isPolicyKey } from "../../protocol/governance/rules.ts";
 import { newestRevision } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { writeLines } from "../commands/range.ts";
 import { INERT_POLICY } from "../import/arrival.ts";
-import type { ConfigFormat } from "../import/config-formats.ts";
-import { requireNoTypesBelow, typesKeyOf, typesValueOf } from "../import/config-types.ts";
+import { type ConfigFormat, UNTYPED } from "../import/config-formats.ts";
+import { typesKeyOf, typesValueOf } from "../import/config-types.ts";
 import type { ArgumentForm } from "../input/keys.ts";
 import type { JointOptions } from "../proposal/joint.ts";
 import { ask } from "../terminal/ask.ts";
@@ -33,6 +33,7 @@ export interface RestoreOptions extends ArgumentForm, Consent, JointOptions {
   readonly allowSteps?: true;
   readonly exitCode?: true;
   readonly keysOnly?: true;
+  readonly types: boolean;
 }
 
 interface Restoring {
@@ -41,11 +42,15 @@ interface Restoring {
   readonly prefix: Uint8Array;
   readonly earlier: Earlier;
   readonly options: RestoreOptions;
-  propose(change: JointChange): Promise<void>;
+  /** Null if there is nothing to propose. */
+  propose(change: JointChange | null): Promise<void>;
 }
 
 type JudgedPlan = Plan & { readonly forbidden: number };
 type Counts = Record<Change["type"] | "unchanged" | "leased", number> & { readonly forbidden?: number };
+
+const OR_STEPS = "or add --allow-steps if readers may see a mix of both states";
+const UNSTEADY = `keys keep appearing and disappearing between the settings; nothing was changed; move them to another prefix, ${OR_STEPS}`;
 
 /** For a command that does not write as this client. */
 const UNJUDGED: Standing = {
@@ -64,22 +69,32 @@ export function keepsNew({ keepNew, allowIncomplete }: RestoreOptions): boolean 
 export async function restore(kv: BytesKv, given: Restoring): Promise<number> {
   const { io, format, prefix, earlier, options } = given;
   const note = (text: string): void => writeErr(io, `kv: ${text}\n`);
+  const typesKey = typesKeyOf(prefix);
   const revision = await newestRevision(kv, { prefix });
+  const only = earlier.types && keepsNew(options) ? new Set(earlier.values.keys()).add(latin1(typesKey)) : undefined;
   const wanted = await planAt(kv, given, revision);
   const standing = options.propose || options.exitCode ? UNJUDGED : await standingOf(kv, wanted.changes);
   const { doubtful, space, party, isOwned } = standing;
   const forbidden = new Map([...standing.forbidden, ...(options.skipForbidden ? doubtful : [])]);
+  if (earlier.types && options.skipForbidden && [...forbidden.keys()].some(({ key }) => sameBytes(key, typesKey)))
+    throw new QuorateError(
+      "NOT_PERMITTED",
+      `${printable(typesKey)} cannot be skipped; nothing was changed; ${UNTYPED}`,
+    );
   const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;
   const plan = { ...wanted, changes, forbidden: forbidden.size };
   judgeSource(earlier, plan, options);
   const warnings = earlier.lack === null ? [] : [earlier.lack];
   const isWhole = changes.length > 0 && !options.exitCode && (options.propose || earlier.types);
-  const planned = isWhole ? { prefix, changes, guard: await readGuard(kv, { prefix, changes, revision }) } : null;
-  const whole = planned && atomic(planned, options);
-  if (whole && options.propose && !options.dryRun) {
-    for (const warning of warnings) note(`warning: ${warning}`);
-    await given.propose(jointChangeOf(whole));
-    return changes.length;
+  const guarded = { prefix, changes, only, isProposed: options.propose };
+  const whole = isWhole ? atomic({ ...guarded, guard: await readGuard(kv, guarded, revision) }, options) : null;
+  const joint = whole && options.propose ? jointChangeOf(whole) : null;
+  // This checks the limits of a proposal, also for a dry run.
+  if (joint) jointStep(joint);
+  if (options.propose && !options.dryRun) {
+    for (const warning of warnings.splice(0)) note(`warning: ${warning}`);
+    await given.propose(joint);
+    if (joint) return changes.length;
   }
   if (!options.propose && changes.some(({ key, value }) => value && isPolicyKey(latin1(key))))
     warnings.push(`restored ${INERT_POLICY}`);
@@ -108,9 +123,18 @@ export async function restore(kv: BytesKv, given: Restoring): Promise<number> {
   const restored = !options.dryRun;
   const onWait = (why: string): void => note(`waiting: ${why}`);
   if (restored && !options.yes && changes.length > 0) await ask(io, [countsText(plan)]);
-  if (restored) await (whole ? deploy(kv, whole, onWait) : makeChanges(kv, steps, onWait));
+  if (restored && !whole) await makeChanges(kv, steps, onWait);
+  else if (restored && whole && !(await deploy(kv, whole, onWait))) {
+    if (!options.allowSteps) throw new QuorateError("CONFLICT", `under ${printable(prefix)}, ${UNSTEADY}`);
+    await makeChanges(kv, orderedSteps(changes, space, doubtful), onWait);
+  }
   const incomplete = earlier.lack === null ? {} : { incomplete: true };
-  const summary = JSON.stringify({ type: "summary", ...countsOf(plan), restored, ...incomplete });
+  const summary = JSON.stringify({
+    type: "summary",
+    ...countsOf(plan),
+    restored: restored && !options.propose,
+    ...incomplete,
+  });
   const outcome = !restored ? "dry run" : options.propose ? "nothing to propose" : "restored";
   await writeOut(io, `${format === "json" ? summary : `${outcome}: ${countsText(plan)}`}\n`);
   return changes.length;
@@ -124,18 +148,23 @@ function showsValues({ io, format, options: { dryRun, yes, keysOnly } }: Restori
 async function planAt(kv: BytesKv, given: Restoring, revision: bigint | undefined): Promise<Plan> {
   const { prefix, earlier, options } = given;
   const { values, types } = earlier;
-  if (types) {
-    const [key, reading] = [typesKeyOf(prefix), { revision: revision || undefined }];
+  const key = typesKeyOf(prefix);
+  let isOptional = false;
+  if (types && options.types) {
+    const reading = { revision: revision || undefined };
     const present = (await kv.get(key, reading))?.value;
-    const kept = keepsNew(options) ? present : undefined;
-    if (keepsNew(options)) await requireNoTypesBelow(kv, prefix, types);
     // Without a key of its own, one above the prefix could change what the parties have approved.
-    const isNeeded = types.isNeeded || options.propose === true || present !== undefined;
-    const value = await typesValueOf(kv, { prefix, types: { ...types, isNeeded }, kept }, reading);
+    const file = { prefix, types, present, merges: keepsNew(options) };
+    const needed = await typesValueOf(kv, file, reading);
+    isOptional = !needed && options.propose === true;
+    const value = isOptional
+      ? await typesValueOf(kv, { ...file, types: { ...types, isNeeded: true } }, reading)
+      : needed;
     if (value) values.set(latin1(key), value);
   }
   const planning = { keepsNew: keepsNew(options), isConfiguration: types !== undefined, revision };
-  return await planOf(kv, prefix, values, { ...planning, keepsValues: showsValues(given) });
+  const plan = await planOf(kv, prefix, values, { ...planning, keepsValues: showsValues(given) });
+  return isOptional && plan.changes.length === 1 ? { ...plan, changes: [] } : plan;
 }
 
 /** Null if the user allows steps, and they are needed. @throws CommandExit (usage) */
@@ -143,7 +172,7 @@ function atomic(planned: Deploy, { allowSteps, propose }: RestoreOptions): Deplo
   const excess = excessOf(planned);
   if (excess === null) return planned;
   if (allowSteps) return null;
-  const steps = propose ? "" : ", or add --allow-steps if readers may see a mix of both states";
+  const steps = propose ? "" : `, ${OR_STEPS}`;
   throw usageError(`one transaction is not enough: ${excess}; nothing was changed; split the file by prefix${steps}`);
 }
 

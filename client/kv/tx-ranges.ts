@@ -34,7 +34,8 @@ export async function entriesIn(
   scope: Scope<unknown>,
   options: TransactRangeOptions,
 ): Promise<Seen[]> {
-  const { limit = Number.POSITIVE_INFINITY, reverse = false } = options;
+  const { limit = Number.POSITIVE_INFINITY } = options;
+  const reverse = Boolean(options.reverse);
   const range = keyRangeOf(scope, options);
   const own = writes.within(range);
   // Each deletion may hide a stored key.

@@ -52,6 +52,8 @@ test.skipIf(process.platform !== "linux")(
     const { id, review } = await propose();
     expect([review.warnings, review.risks]).toEqual([[], []]);
     expect(await propose()).toMatchObject({ id, state: "pending" });
+    push(file);
+    expect((await deploy("--propose")).stderr).toContain(`kv proposal reject ${id.slice(0, 12)}`);
     const shown = await bob.run(`kv proposal show ${id}`, env);
     expect(shown.stdout).toMatch(/config\/checkout\/limit.*250.*300/);
     expect(shown.stdout).not.toContain("regions");

@@ -123,3 +123,45 @@ test("a key above a prefix changes neither its file nor keys from before", async
   await kv('put .kv-types [["app",{"section":true}],["app/open",{"string":true}]]');
   expect(await exported("app/")).toEqual({ open: false });
 });
+
+test.for(["import -", "restore - --keep-new --yes"])("%s leaves the meaning of the other keys alone", async (merge) => {
+  const { kv } = newCluster();
+  const add = async (prefix: string, file: string) =>
+    expect(await kv(`${merge} --format yaml --prefix ${prefix}`, file)).toMatchObject({ code: 0 });
+  const exported = async (prefix: string) =>
+    JSON.parse((await kv(`export --format json --nested --prefix ${prefix}`)).out);
+  await add("a/", 'admin: "false"\ndb: {pin: "1234"}\n');
+  await add("a/", "port: 80\n");
+  await add("a/", 'db: {port: 5432, deep: {on: true, id: "7"}}\n');
+  const db = { pin: "1234", port: 5432, deep: { on: true, id: "7" } };
+  expect(await exported("a/")).toEqual({ admin: "false", port: 80, db });
+  await add("a/db/", "pool: 3\n");
+  expect(await exported("a/")).toEqual({ admin: "false", port: 80, db: { ...db, pool: 3 } });
+});
+
+test("a section of strings does not change the key of types, which another party may own", async () => {
+  const { kv } = newCluster();
+  await kv("import - --format yaml --prefix a/", "alice: {port: 80}\n");
+  const before = await kv("get a/.kv-types -o json");
+  await kv("import - --format yaml --prefix a/", 'bob: {pin: "12"}\n');
+  expect(await kv("get a/.kv-types -o json")).toEqual(before);
+  expect(JSON.parse((await kv("export --format json --prefix a/")).out)).toEqual({ "alice/port": 80, "bob/pin": "12" });
+});
+
+test("an invalid key of types above a prefix does not stop its export", async () => {
+  const { kv } = newCluster();
+  await kv("import - --format yaml --prefix typed/", "port: 80\n");
+  await kv("put plain/port 80");
+  await kv("put .kv-types junk");
+  expect(JSON.parse((await kv("export --format json --prefix typed/")).out)).toEqual({ port: 80 });
+  expect(JSON.parse((await kv("export --format json --prefix plain/")).out)).toEqual({ port: "80" });
+});
+
+test.for(["import -", "restore - --yes"])("%s --no-types stores a file whose types cannot be kept", async (store) => {
+  const { kv } = newCluster();
+  const [line, file] = [`${store} --format yaml --prefix a/`, 'yes: "yes"\nport: 80\n'];
+  expect(await kv(line, file)).toMatchObject({ code: 2, err: expect.stringContaining("--no-types") });
+  expect(await kv(`${line} --no-types`, file)).toMatchObject({ code: 0 });
+  expect(JSON.parse((await kv("export --format json --prefix a/")).out)).toEqual({ yes: "yes", port: "80" });
+  expect((await kv("count")).out).toBe("2\n");
+});

@@ -13,7 +13,7 @@ const X = utf8("x");
 const fileOf = (count: number): string => Array.from({ length: count }, (_, at) => `k${at}=v\n`).join("");
 
 /** Plans to change app/b and to create app/n. app/m has a lease. */
-async function planned() {
+async function planned(guarding = {}) {
   const { kv: run, cluster, network } = newCluster();
   await run("restore - --format env --prefix app/ --yes", "b=1\nd=1\nf=1\nt=1\nv=1\n");
   const kv = await connect({ cluster, transport: network.transport, codec: bytes });
@@ -21,9 +21,17 @@ async function planned() {
   await kv.put("app/m", X, { ttl: 600 });
   const wanted = new Map([..."bdfntv"].map((name) => [`app/${name}`, utf8(name === "b" ? "2" : "1")]));
   const { changes } = await planOf(kv, prefix, wanted, { keepsNew: false, isConfiguration: true });
-  const guard = await readGuard(kv, { prefix, changes });
+  const guarded = { prefix, changes, ...guarding };
+  const guard = await readGuard(kv, guarded);
   const valueOfB = async () => (await run("get app/b")).out;
-  return { kv, valueOfB, finish: () => deploy(kv, { prefix, changes, guard }, () => {}) };
+  const holds = async () =>
+    (
+      await kv
+        .txn()
+        .if(...guard.conditions)
+        .commit()
+    ).succeeded;
+  return { kv, valueOfB, holds, finish: () => deploy(kv, { ...guarded, guard }, () => {}) };
 }
 
 type Meanwhile = [string, (kv: Kv<Uint8Array>) => Promise<unknown>];
@@ -57,12 +65,29 @@ test.for<Meanwhile>([
   expect(await valueOfB()).toBe("2\n");
 });
 
-test("thousands of changes have one revision", async () => {
+test("the guard of a proposal survives the end of a leased key, but no write", async () => {
+  const { kv, holds } = await planned({ isProposed: true });
+  await kv.delete("app/m");
+  expect(await holds()).toBe(true);
+  await kv.put("app/l", X);
+  expect(await holds()).toBe(false);
+});
+
+test("a deploy that deletes nothing guards only the keys of its file", async () => {
+  const { kv, holds } = await planned({ only: new Set(["app/b", "app/d", "app/n"]) });
+  await kv.put("app/v", X);
+  expect(await holds()).toBe(true);
+  await kv.put("app/d", X);
+  expect(await holds()).toBe(false);
+});
+
+test("thousands of changes have one revision, also next to a leased key", async () => {
   const { kv } = newCluster();
+  await kv("put app/alive x --ttl 600");
   expect(await kv("restore - --format env --prefix app/ --yes", fileOf(2_500))).toMatchObject({ code: 0, err: "" });
-  const lines = (await kv("range --prefix app/ -o json")).out;
+  const lines = (await kv("range --prefix app/k -o json")).out;
   expect(new Set(lines.match(/"modRevision":"\d+"/g)).size).toBe(1);
-  expect((await kv("count --prefix app/")).out).toBe("2500\n");
+  expect((await kv("count --prefix app/k")).out).toBe("2500\n");
 });
 
 test("a deploy above the limits is refused, also in a preview, unless steps are allowed", async () => {
