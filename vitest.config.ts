@@ -36,7 +36,7 @@ export default defineConfig({
     // Modules are loaded once for all files of a process: a fifth of the time.
     isolate: false,
     // Otherwise each group would transform the sources again.
-    experimental: { fsModuleCache: true },
+    fsModuleCache: true,
     setupFiles: [
       "test/runner/threads.ts",
       "test/runner/seeds.ts",

@@ -315,7 +315,7 @@ function nameOf(head: BallotHead): string {
 }
 
 function* pagesOf(ballots: readonly Ballot[]): Generator<Ballot[]> {
-  for (let from = 0; from < ballots.length; ) {
+  for (let from = 0; from < ballots.length;) {
     const page = pageOf(ballots.slice(from), POSTED_MAX);
     from += page.length;
     yield page;

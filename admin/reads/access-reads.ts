@@ -72,7 +72,7 @@ export class AccessReads {
         ...clientRightsOf(client, this.#asking.session.clusterMs),
         parent: parent && hex(parent),
       });
-    for (let after: Uint8Array | null = null; ; ) {
+    for (let after: Uint8Array | null = null; ;) {
       const { listing, managing } = await equalAnswer(this.#asking, SETTLED_CLIENTS_READ, { after }, wait);
       const page = decodeListingPage(listing);
       for (const client of page.clients) add({ client, parent: null });

@@ -199,7 +199,7 @@ async function writeAt(path: string, at: number | null, bytes: Uint8Array): Prom
   const from = at ?? 0;
   try {
     await file.truncate(from);
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       done += (await file.write(bytes, done, bytes.length - done, from + done)).bytesWritten;
     }
     await syncFile(file);

@@ -101,7 +101,7 @@ export class CheckpointDownload {
     const { donor, header } = plan;
     const fetch = this.#fetch;
     try {
-      for (fetch.ask(); !fetch.complete; ) {
+      for (fetch.ask(); !fetch.complete;) {
         const answers = await this.#requests.next();
         const failure = answers.map((answer) => this.#take(answer)).find(Boolean) ?? this.#judgeDonor();
         if (!failure) fetch.ask();

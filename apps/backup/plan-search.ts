@@ -86,7 +86,7 @@ export class PlanSearch {
     const sinceMs = clock.monotonicMs();
     const rounds = new SearchRounds(chain.newest, sinceMs);
     const inquiries = new Repeat(INQUIRIES);
-    for (let countedMs = sinceMs; ; ) {
+    for (let countedMs = sinceMs; ;) {
       await this.ask(rounds.rootsFrom);
       const nowMs = clock.monotonicMs();
       wait.add(nowMs - countedMs, { isPromising: this.#isPromising });

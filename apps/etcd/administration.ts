@@ -149,7 +149,7 @@ export class MaintenanceService {
     const wanted = { limit: Number.POSITIVE_INFINITY, reverse: false, keysOnly: false };
     let hash = 0;
     let revision = asked;
-    for (let from: Uint8Array | null = ALL_KEYS.from; from !== null; ) {
+    for (let from: Uint8Array | null = ALL_KEYS.from; from !== null;) {
       const command = pageCommand({ ...wanted, bounds: { from, to: null } }, revision);
       const page: StoreResultOf<"pageAt"> = as("pageAt", await this.#store.read(command));
       revision = page.revision;

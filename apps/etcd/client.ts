@@ -58,7 +58,7 @@ export class EtcdClient {
   }
 
   async *pages({ from, to }: Bounds, revision: number): AsyncGenerator<readonly EtcdEntry[]> {
-    for (let next = from, limit = PAGE_KEYS_FIRST; ; ) {
+    for (let next = from, limit = PAGE_KEYS_FIRST; ;) {
       let page: RangeAnswer;
       try {
         page = await this.#ask("KV/Range", { ...rangeOf({ from: next, to }), revision, limit });

@@ -46,7 +46,7 @@ export async function foreignLease(store: Store, ID: Long, withKeys: boolean): P
 async function* readableKeys(store: Store, lease: Uint8Array, revision: number): AsyncGenerator<Uint8Array> {
   for (const prefix of await store.readablePrefixes()) {
     const range = { to: prefixEndBytes(prefix), revision, limit: RANGE_ENTRIES_MAX, reverse: false, keysOnly: true };
-    for (let from: Uint8Array | null = prefix; from !== null; ) {
+    for (let from: Uint8Array | null = prefix; from !== null;) {
       const result: StoreResult = await store.read({ type: "rangeAt", from, ...range });
       const { entries, next } = as("pageAt", result);
       for (const entry of entries) if (sameBytes(entry.lease, lease)) yield new Uint8Array(entry.key);

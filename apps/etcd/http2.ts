@@ -85,7 +85,7 @@ export function detectHttp2(socket: Duplex, serve: (isHttp2: boolean) => void): 
 /** Serves one connection. The socket must be paused, with the client's preface unread. */
 export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: number, sessions: Http2Sessions): void {
   const server = createServer(OPTIONS);
-  server.on("stream", (stream, headers) => {
+  server.on("stream", (stream: ServerHttp2Stream, headers) => {
     stream.on("error", () => undefined);
     onStream(stream, headers);
   });

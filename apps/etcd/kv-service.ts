@@ -139,7 +139,7 @@ export class KvService {
     const { from, to } = boundsOf(request);
     let deleted = 0;
     const prev_kvs: KeyValue[] = [];
-    for (let next = from; ; ) {
+    for (let next = from; ;) {
       const step = await store
         .write({ type: "deleteRange", from: next, to }, deleted > 0 ? {} : { signal })
         .then((result) => as("deletedRange", result))

@@ -123,7 +123,7 @@ export class LeaseService {
 
   async leaseLeases(): Promise<{ readonly header: Header; readonly leases: readonly LeaseId[] }> {
     const leases: LeaseId[] = [];
-    for (let after: Uint8Array | null = null; ; ) {
+    for (let after: Uint8Array | null = null; ;) {
       const page: StoreResultOf<"leases"> = as("leases", await this.#store.repeat({ type: "leases", after }));
       for (const { id } of page.leases) leases.push({ ID: leaseNumber(id) });
       after = page.leases.at(-1)?.id ?? null;

@@ -59,7 +59,7 @@ export class AtRevision implements Moment {
   async *pages(wanted: Wanted, first: StoreResultOf<"pageAt">): AsyncGenerator<StoreResultOf<"pageAt">> {
     const { from, to } = wanted.bounds;
     let { limit } = wanted;
-    for (let page = first; ; ) {
+    for (let page = first; ;) {
       yield page;
       const { next } = page;
       limit -= page.entries.length;

@@ -73,7 +73,7 @@ export async function writeRelease(store: Store, release: Release, options: Call
   // The server's revision may be outdated. A read is quick even if writes are slow.
   const reading = isOfLock || guards.always.length > 0 ? store.history(options) : null;
   const atStart = reading?.then((read) => (isYoung() ? read.revision : 0)).catch(() => 0);
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     const isUpdated = !isOfLock && failures >= ATTEMPTS_ON_WRITES && isYoung();
     const guarded = withGuards(command, guards, { revision, target: isUpdated ? "createRevision" : "modRevision" });
     try {

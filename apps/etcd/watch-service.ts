@@ -286,7 +286,7 @@ class Watches {
     }: { readonly events: readonly Event[]; readonly upTo: number; readonly fragment: boolean },
   ): Promise<void> {
     let ready = Promise.resolve();
-    for (let at = 0; at < events.length && this.#isOpen(watcher); ) {
+    for (let at = 0; at < events.length && this.#isOpen(watcher);) {
       const end = endOfAnswer(events, at, fragment);
       const last = events[end - 1]?.kv.mod_revision ?? upTo;
       const continues = last === events[end]?.kv.mod_revision;

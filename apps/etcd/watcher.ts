@@ -84,7 +84,7 @@ export class Watcher {
 
   async #tell(changes: readonly WireChange[], upTo: number): Promise<void> {
     if (changes.length === 0) await this.#options.tell([], upTo);
-    for (let at = 0; at < changes.length; ) {
+    for (let at = 0; at < changes.length;) {
       const end = this.#options.previous ? endOfPart(changes, at) : changes.length;
       const part = changes.slice(at, end);
       const told = this.#options.previous ? await this.#withPrevious(part) : part.map((change) => ({ change }));

@@ -159,7 +159,7 @@ class Following {
     const { source, keys, clock } = this.#options;
     const since = clock.monotonicMs();
     keys.stageEmpty();
-    for (let from: string | null | undefined; from !== null; ) {
+    for (let from: string | null | undefined; from !== null;) {
       const continuation: string | undefined = from;
       const page = await this.#again(() => source.page(continuation, this.#stop.signal));
       for (const [key, entry] of page.entries) keys.stage(key, entry);

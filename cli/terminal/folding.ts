@@ -8,7 +8,7 @@ const TAB_COLUMNS = 8;
 export function folded(line: string, columns: number): string {
   const mark = columns >= 2 * CONTINUED.length ? CONTINUED : "|";
   const rows: string[] = [];
-  for (let rest = line; rest !== ""; ) {
+  for (let rest = line; rest !== "";) {
     const start = rows.length === 0 ? "" : mark;
     const fitting = fittingPart(rest, { from: start.length, to: columns });
     const end = fitting.length === rest.length ? rest.length : breakIn(fitting);

@@ -8,14 +8,7 @@ import { printable, tableText } from "../terminal/text.ts";
 type Value = Uint8Array;
 
 export type OperationResult =
-  | Written
-  | Entry<Value>
-  | null
-  | Deleted
-  | Page<KeyEntry | Entry<Value>>
-  | Counted
-  | DeletedRange
-  | Committed;
+  Written | Entry<Value> | null | Deleted | Page<KeyEntry | Entry<Value>> | Counted | DeletedRange | Committed;
 
 export interface Committed {
   readonly succeeded: boolean;

@@ -155,7 +155,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     const { clock, service } = this.#commands;
     const { signal, timeoutMs = service.polling.timeoutMs } = options;
     const timeoutAt = clock.monotonicMs() + timeoutOf(timeoutMs);
-    for (let askAt = clock.monotonicMs() + askAfterMs; ; ) {
+    for (let askAt = clock.monotonicMs() + askAfterMs; ;) {
       this.#ended.signal.throwIfAborted();
       if (this.#revision >= wanted) return;
       if (signal?.aborted) throw aborted(signal);

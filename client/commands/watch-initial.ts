@@ -47,7 +47,7 @@ export async function* readExisting(
       },
     );
   };
-  for (let from: Uint8Array | null = range.from; from !== null; ) {
+  for (let from: Uint8Array | null = range.from; from !== null;) {
     const page: StoreResultOf<"pageAt"> = await readPage(from).finally(() => signal.throwIfAborted());
     for (const entry of page.entries) {
       yield { revision: entry.modRevision, ...entry };

@@ -22,7 +22,7 @@ export async function retryOnConflict<R extends object>(
   attempt: () => Promise<R | null>,
 ): Promise<R> {
   const { clock } = budget;
-  for (let slotMsMax = FIRST_SLOT_MS_MAX; ; ) {
+  for (let slotMsMax = FIRST_SLOT_MS_MAX; ;) {
     const begunAt = clock.monotonicMs();
     const result = await attempt();
     if (result !== null) return result;

@@ -93,7 +93,7 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
   const { cluster } = commands.service.view;
   const to = prefixEndBytes(prefix);
   let revision = 0;
-  for (let next: Uint8Array | null = prefix; next !== null; ) {
+  for (let next: Uint8Array | null = prefix; next !== null;) {
     const page: StoreResultOf<"pageAt"> = await commands.read(
       options,
       () => ({ type: "rangeAt", from: next ?? prefix, to, revision, ...WHOLE_PAGE }) as const,

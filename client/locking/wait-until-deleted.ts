@@ -40,7 +40,7 @@ export async function waitUntilDeleted(
   const { clock, service } = commands;
   const count = (more: number) => watchesOf.set(service, (watchesOf.get(service) ?? 0) + more);
   const call = { signal, timeoutMs: Number.POSITIVE_INFINITY, consistency: "linearizable", ordered: false } as const;
-  for (let seenAt = existedAt; ; ) {
+  for (let seenAt = existedAt; ;) {
     if ((watchesOf.get(service) ?? 0) < WATCHES_MAX) {
       count(1);
       try {

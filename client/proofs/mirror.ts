@@ -102,7 +102,7 @@ export class Mirror<T = string> {
     const { limit = Number.POSITIVE_INFINITY, pageSize = 0, ...rest } = options;
     const size = countOf(pageSize, "pageSize") || Number.POSITIVE_INFINITY;
     let continuation: string | undefined;
-    for (let left = countOf(limit, "limit"); left > 0; ) {
+    for (let left = countOf(limit, "limit"); left > 0;) {
       const page = await this.page({ ...rest, limit: Math.min(left, size), continuation });
       yield* page.entries;
       if (page.continuation === null) return;

@@ -150,7 +150,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       const count = Math.min(below.count, RECORD_PAGE_MAX);
       const entries: Uint8Array[] = [];
       let position = Math.min(below.position, record.positionOf(below.instance));
-      for (let bytes = 0; position > record.first && entries.length < count && bytes < RECORD_PAGE_BYTES; ) {
+      for (let bytes = 0; position > record.first && entries.length < count && bytes < RECORD_PAGE_BYTES;) {
         const entry = record.read(--position);
         entries.push(entry);
         bytes += entry.length;

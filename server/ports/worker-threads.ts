@@ -18,7 +18,7 @@ export function workerProgram(moduleUrl: string): URL {
 /** Reports any failure or exit of the thread, so the caller must ignore an exit that it requested. */
 export function watchWorker(worker: Worker, name: string, failed: (error: Error) => void): void {
   const report = (why: string, cause?: unknown): void => failed(new InvariantViolation(`${name} ${why}`, { cause }));
-  worker.on("error", (error) => report(`died: ${error.message}`, error));
+  worker.on("error", (error: Error) => report(`died: ${error.message}`, error));
   worker.on("messageerror", (error) => report(`sent a message that cannot be read: ${error.message}`, error));
   worker.on("exit", (code) => report(`exited with code ${code}`));
 }

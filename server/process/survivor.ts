@@ -98,7 +98,7 @@ export class Survivor {
       place: () => ({ view: chain.newest.id, regency: 0 }),
       holds: async (certificate: Certificate) => isValid(chain, certificate),
     };
-    for (let from = after + 1; from <= upTo; ) {
+    for (let from = after + 1; from <= upTo;) {
       const history = await historySegment(source, { from, upTo });
       const { length } = provenBatches(crypto, chain, history);
       if (length === 0) return;

@@ -82,7 +82,7 @@ export function deleteAll<V>(
   deleted: (key: string, value: V) => void = () => {},
 ): void {
   const last = sorted.at(-1) ?? "";
-  for (let at = 0; at < sorted.length; ) {
+  for (let at = 0; at < sorted.length;) {
     const begin = at;
     tree.editRange(sorted[at] as string, last, true, (key, value) => {
       if (key !== sorted[at]) return END;

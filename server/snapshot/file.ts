@@ -100,7 +100,7 @@ export interface Extent {
 /** @throws QuorateError SNAPSHOT_INVALID if the file ends earlier */
 async function readAt(file: FileHandle, { position, length }: Extent): Promise<Buffer> {
   const buffer = Buffer.allocUnsafe(length);
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     const { bytesRead } = await file.read(buffer, at, length - at, position + at);
     if (bytesRead === 0) throw snapshotInvalid(`it is truncated at byte ${position + at}`);
     at += bytesRead;

@@ -73,7 +73,7 @@ export class ImageFile {
 
 /** `block` has whole entries of a chunk. */
 export function findValue(key: string, block: Buffer, length: number): Uint8Array | undefined {
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     const keyBytes = readU32(block, at);
     const keyAt = at + LENGTH_BYTES;
     const valueAt = keyAt + keyBytes + LENGTH_BYTES;

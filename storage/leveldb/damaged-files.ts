@@ -40,7 +40,7 @@ class FileBuffer {
       const { size } = fstatSync(file);
       if (size >= this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(Math.ceil(size * SPARE) + 1);
       let length = 0;
-      for (let more = true; more; ) {
+      for (let more = true; more;) {
         const { bytesRead } = await readAt(file, this.#bytes, length, this.#bytes.length - length, length);
         length += bytesRead;
         more = bytesRead > 0 && length < size;

@@ -32,7 +32,7 @@ function isIntact(log: Buffer, at: number, length: number): boolean {
 
 /** Up to the first incomplete or damaged one. */
 function* fragmentsFrom(log: Buffer, offset: number): Iterable<Fragment> {
-  for (let at = headerFrom(offset); at + HEADER_BYTES <= log.length; ) {
+  for (let at = headerFrom(offset); at + HEADER_BYTES <= log.length;) {
     const length = log.readUInt16LE(at + 4);
     if (!isIntact(log, at, length)) return;
     const end = at + HEADER_BYTES + length;

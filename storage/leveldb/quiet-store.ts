@@ -35,7 +35,7 @@ export class QuietStore implements ByteStore {
     };
     if (left <= 0) return;
     // Reads one piece ahead.
-    for (let next = read(from); ; ) {
+    for (let next = read(from); ;) {
       const piece = await next;
       const last = piece.at(-1);
       if (!last) return;

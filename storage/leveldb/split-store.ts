@@ -96,7 +96,7 @@ export class SplitStore implements BareStore {
     const directory = { store: name, path, system };
     const files = await ValueFiles.open(directory, fileBytes);
     const store = new SplitStore({ directory, level, files, fileBytes });
-    for (let { from } = POINTERS; ; ) {
+    for (let { from } = POINTERS; ;) {
       const entries = await level.read({ from, to: POINTERS.to }, POINTERS_PER_READ);
       const last = entries.at(-1);
       if (!last) return store;

@@ -173,7 +173,7 @@ export class TableRun {
 
   async #bytes(offset: number, length: number): Promise<Buffer> {
     const buffer = Buffer.allocUnsafeSlow(length);
-    for (let read = 0; read < length; ) {
+    for (let read = 0; read < length;) {
       const { bytesRead } = (await this.#file?.read(buffer, read, length - read, offset + read)) ?? { bytesRead: 0 };
       if (bytesRead === 0) throw new RangeError("table truncated");
       read += bytesRead;

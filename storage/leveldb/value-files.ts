@@ -48,7 +48,7 @@ export class ValueReader {
     const value = Buffer.allocUnsafeSlow(length);
     const opened = this.#open(file);
     try {
-      for (let at = 0; at < length; ) at += advance(opened.readSync(value.subarray(at), offset + at));
+      for (let at = 0; at < length;) at += advance(opened.readSync(value.subarray(at), offset + at));
       return value;
     } catch (cause) {
       throw this.#error(file, cause);
@@ -74,7 +74,7 @@ export class ValueReader {
   async #readFrom(opened: ReadableFile, { file, offset, length }: Pointer): Promise<Buffer> {
     const value = Buffer.allocUnsafeSlow(length);
     try {
-      for (let at = 0; at < length; ) at += advance(await opened.read(value.subarray(at), offset + at));
+      for (let at = 0; at < length;) at += advance(await opened.read(value.subarray(at), offset + at));
       return value;
     } catch (cause) {
       throw this.#error(file, cause);
@@ -262,7 +262,7 @@ async function writeAll(
   range: { begin: number; end: number },
 ): Promise<void> {
   let left = parts;
-  for (let at = range.begin; at < range.end; ) {
+  for (let at = range.begin; at < range.end;) {
     let { bytesWritten } = await handle.writev(left, at);
     at += bytesWritten;
     left = left.flatMap((part) => {

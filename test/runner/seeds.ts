@@ -3,7 +3,7 @@
  * are not seeded.
  */
 import { relative } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, expect } from "vitest";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { random, randomBytes, reseed } from "../support/random.ts";

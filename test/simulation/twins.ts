@@ -229,7 +229,7 @@ class TwinsRun {
     const cluster = this.#cluster;
     const refused: { link: string; message: Message }[] = [];
     let deliveries = 0;
-    for (let busy = true; busy && deliveries < DELIVERIES_MAX; ) {
+    for (let busy = true; busy && deliveries < DELIVERIES_MAX;) {
       busy = false;
       for (const [name, queue] of cluster.links) {
         while (queue.length > 0) {

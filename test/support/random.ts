@@ -1,8 +1,8 @@
 /** Seeded replacements for `randomBytes` and `Math.random`. The runner restarts the stream for each file and test. */
-import { type Cipher, createCipheriv, createHash } from "node:crypto";
+import { type Cipheriv, createCipheriv, createHash } from "node:crypto";
 import { SEED } from "./soak.ts";
 
-let stream: Cipher;
+let stream: Cipheriv;
 
 export function reseed(name: string): void {
   stream = createCipheriv("aes-256-ctr", createHash("sha256").update(`${SEED} ${name}`).digest(), Buffer.alloc(16));

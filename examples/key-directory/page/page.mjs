@@ -35,7 +35,7 @@ async function read(name, signal) {
   const mirror = await connectMirror({ cluster, views, urls, codec, ...limits });
   const head = await mirror.page(name === "" ? { prefix, signal } : { key: prefix + name, signal });
   const entries = [...head.entries];
-  for (let page = head; page.continuation !== null; ) {
+  for (let page = head; page.continuation !== null;) {
     page = await mirror.page({ prefix, continuation: page.continuation, signal });
     entries.push(...page.entries);
   }

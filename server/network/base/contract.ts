@@ -47,8 +47,7 @@ export interface Traffic {
 
 /** What became of an attempt to connect. Only ECONNREFUSED is "refused". */
 export type ProbeResult =
-  | { readonly type: "accepted"; readonly address: string }
-  | { readonly type: "refused" | "failed" };
+  { readonly type: "accepted"; readonly address: string } | { readonly type: "refused" | "failed" };
 
 /**
  * Authenticated links to every other member. Small messages may overtake large ones. Messages are lost only when a link

@@ -301,7 +301,7 @@ export class Watches {
     for (const feed of this.#paused) {
       if (this.#pauses.endUs(feed.connection.account) === null && this.#paused.delete(feed)) this.#round.push(feed);
     }
-    for (let work = PASS_WORK; work > 0; ) {
+    for (let work = PASS_WORK; work > 0;) {
       const feed = this.#round.pop();
       if (!feed) break;
       work -= this.#serve(feed, pass, work);

@@ -132,15 +132,10 @@ interface Totals {
 
 /** The result of a REFUSED answer. */
 export type RefusalReason =
-  | "SESSION_AHEAD"
-  | "CLIENTS_FULL"
-  | "CLUSTER_MISMATCH"
-  | "INVALID_ARGUMENT"
-  | "NOT_PERMITTED";
+  "SESSION_AHEAD" | "CLIENTS_FULL" | "CLUSTER_MISMATCH" | "INVALID_ARGUMENT" | "NOT_PERMITTED";
 
 export type Judgement =
-  | { readonly execute: true; readonly session: Session }
-  | { readonly execute: false; readonly answer: Answer };
+  { readonly execute: true; readonly session: Session } | { readonly execute: false; readonly answer: Answer };
 
 type Opened = { readonly session: Session } | { readonly answer: Answer };
 

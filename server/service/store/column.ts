@@ -93,7 +93,7 @@ export class Column {
    */
   *#pieces(from: number, to: number): Generator<{ page: number; begin: number; end: number; at: number }> {
     const fields = this.#fields;
-    for (let place = from; place < to; ) {
+    for (let place = from; place < to;) {
       const number = pageOf(place);
       const first = number * PAGE;
       const next = Math.min(to, first + PAGE);

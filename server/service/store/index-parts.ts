@@ -72,7 +72,7 @@ export function partsOf({ keys, log, usage }: KeyIndex, from: number): Iterable<
   function* parts(): Generator<Part> {
     for (const range of rangesOf(from, end)) yield { bytes: encodeColumns(KIND.log, changes, range), end: range.to };
     for (const range of rangesOf(0, names.length)) yield { bytes: encodeColumns(KIND.table, table, range), end: 0 };
-    for (let slot = 0; slot < names.length; ) {
+    for (let slot = 0; slot < names.length;) {
       const writer = new Writer(2 * NAME_BYTES_MAX).u8(KIND.names);
       while (slot < names.length && writer.length < NAME_BYTES_MAX) {
         const name = names[slot++] as string;

@@ -454,7 +454,7 @@ export class KvStore implements Store, StoreHistory {
     // The saved index is too old: a later deletion may already have been removed from the history.
     if (removed > revision) throw new Malformed("STORED_REVISION");
     const counted = { remove: (name: string) => this.#entries.exclude(name) };
-    for (const end = this.#log.firstAbove(removed); this.#log.start < end; ) this.#removeReplaced(counted);
+    for (const end = this.#log.firstAbove(removed); this.#log.start < end;) this.#removeReplaced(counted);
   }
 
   #endLast(): void {

@@ -101,7 +101,7 @@ function sort(slots: Uint32Array, names: readonly string[], packed: Float64Array
       isSorted &&= at === from || (packed[at - 1] as number) < (packed[at] as number);
     }
     if (!isSorted) packed.subarray(from, to).sort();
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const begin = at;
       const base = Math.floor((packed[at] as number) / SLOTS_MAX) * SLOTS_MAX;
       for (; at < to && (packed[at] as number) < base + SLOTS_MAX; at++) slots[at] = (packed[at] as number) - base;

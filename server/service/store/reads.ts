@@ -182,7 +182,7 @@ export class Reads {
 
   /** Skips the rest of a folder after its first key that exists at the revision. */
   *#scanChildren({ from, to }: Scan, at: number | undefined, { delimiter, prefixBytes }: Folders): Iterable<Found> {
-    for (let next: string | null = from; next !== null && (to === null || next < to); ) {
+    for (let next: string | null = from; next !== null && (to === null || next < to);) {
       const rest = this.#view.scanAll({ from: next, to, reverse: false }, at);
       next = null;
       for (const found of rest) {

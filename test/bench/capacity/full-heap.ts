@@ -55,7 +55,7 @@ async function fill(kv: Kv<Uint8Array>, records: Records): Promise<{ written: nu
     written += keys.length;
     await Promise.all(keys.map((index) => kv.put(records.key(index), records.value(index))));
   };
-  for (let said = 0; written < records.count; ) {
+  for (let said = 0; written < records.count;) {
     const before = written;
     const done = await Promise.allSettled(Array.from({ length: BUNDLES }, () => bundle()));
     const refused = done.find((one) => one.status === "rejected");

@@ -54,7 +54,7 @@ export function listKeys(url: string, { keys, valueBytes }: Data, limit: number)
   const range_end = keyOf(keys);
   return during(url, async (session) => {
     let from: { key: Buffer; revision?: Long } = { key: Buffer.from(PREFIX) };
-    for (let seen = 0; seen < keys; ) {
+    for (let seen = 0; seen < keys;) {
       const { header, kvs, more, count } = (await call(session, "Range", { ...from, range_end, limit })) as Listed;
       const isRight =
         kvs.length === Math.min(limit || keys, keys - seen) &&

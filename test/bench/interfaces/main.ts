@@ -102,7 +102,7 @@ async function load({ clients, system }: Running, size: Size): Promise<Input> {
 /** The median milliseconds of at least one call. */
 async function time(call: () => Promise<unknown>): Promise<number> {
   const times: number[] = [];
-  for (const endMs = performance.now() + 1_000 * options.seconds; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + 1_000 * options.seconds; performance.now() < endMs;) {
     const begunMs = performance.now();
     await call();
     times.push(performance.now() - begunMs);

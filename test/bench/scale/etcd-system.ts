@@ -36,7 +36,7 @@ export function openClient(hosts: string): Etcd3 {
 
 export async function listPages(client: Etcd3, range = RANGE): Promise<number> {
   let found = 0;
-  for (let { key } = range, revision = 0; ; ) {
+  for (let { key } = range, revision = 0; ;) {
     const { kvs, more, header } = await client.kv.range({ ...range, key, limit: PAGE_KEYS, revision });
     const last = kvs.at(-1);
     found += kvs.length;

@@ -52,7 +52,7 @@ function send(sockets: readonly Socket[], type: number, instance: number, body: 
 function receive(socket: Socket, handle: (type: number, instance: number, body: Buffer, from: Socket) => void): void {
   let rest = Buffer.alloc(0);
   socket.setNoDelay().on("error", () => {});
-  socket.on("data", (bytes) => {
+  socket.on("data", (bytes: Buffer) => {
     rest = Buffer.concat([rest, bytes]);
     while (rest.length >= 2 && rest.length >= rest.readUInt16BE()) {
       const end = rest.readUInt16BE();

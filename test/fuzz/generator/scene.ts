@@ -92,7 +92,7 @@ class Builder {
   /** Returns the encoded results. Refusals are part of the scene, for example those of a low level or a quota. */
   async #send(client: string, count: number, make: (n: number) => StoreCommand): Promise<Uint8Array[]> {
     const results: Uint8Array[] = [];
-    for (let n = 0; n < count; ) {
+    for (let n = 0; n < count;) {
       const commands: Uint8Array[] = [];
       for (let bytes = 0; n < count && bytes < limits.REQUEST_BYTES_MAX / 8 && commands.length < 2_000; n++) {
         const command = encodeStoreCommand(make(n));
@@ -220,5 +220,5 @@ export function openWatches(replica: Replica, { shape, keys }: Scene): void {
     const connection = 1 + Math.floor(n / limits.WATCH_RANGES_MAX);
     replica.answer(replica.admit(author.request(idOf("bob"), "unordered", [watch])), connection);
   }
-  for (let left = 100; left > 0 && replica.pass(); ) left--;
+  for (let left = 100; left > 0 && replica.pass();) left--;
 }

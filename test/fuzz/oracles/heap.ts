@@ -69,7 +69,7 @@ function shapeOf(genome: Genome): Shape {
 
 /** Most scenes have so many bytes of keys that a second copy would exceed the bounds. The heap holds no values. */
 function drawScene(random: Random): Genome {
-  for (const isLarge = random.chance(0.8); ; ) {
+  for (const isLarge = random.chance(0.8); ;) {
     const genome = Genome.random(random);
     const { keys, keyBytes } = shapeOf(genome);
     if (!isLarge || keys * keyBytes > 1.25 * CACHES_BYTES) return genome;

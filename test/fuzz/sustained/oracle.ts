@@ -67,7 +67,7 @@ async function runSeed(
     const { administrator: keys, cluster } = target;
     const administrator = { signKey: keys.signKey, sign: crypto.signer(keys.signSeed) };
     const caster = { cluster: clusterOf(crypto, cluster.file).id, administrator, nowMs: 0 };
-    for (const subjects = [...SUBJECTS]; subjects.length > 0 && finding === null; ) {
+    for (const subjects = [...SUBJECTS]; subjects.length > 0 && finding === null;) {
       const [subject = "reads"] = subjects.splice(random.below(subjects.length), 1);
       const drawn = drawLoad(subject, { random, caster, revision: Number((await cluster.status(0)).revision) });
       const load: Load =

@@ -47,7 +47,7 @@ export async function simulateSaves(world: World, saves: readonly SimulatedSave[
   });
   void Promise.allSettled(results);
   const allWait = (): boolean => running.size > 0 && [...running].every(({ size }) => size > 0);
-  for (const untilUs = world.nowUs + SAVE_US_MAX; running.size > 0; ) {
+  for (const untilUs = world.nowUs + SAVE_US_MAX; running.size > 0;) {
     if (world.nowUs >= untilUs) throw new Stall("a backup does not end");
     await (allWait() ? world.run({ untilUs, done: () => !allWait() }) : pause(0));
   }

@@ -36,7 +36,7 @@ export class Line {
   }
 
   #tick(): void {
-    for (let left = this.#bytesPerTick; left >= 1 && this.#connections.size > 0; ) {
+    for (let left = this.#bytesPerTick; left >= 1 && this.#connections.size > 0;) {
       const share = Math.ceil(left / this.#connections.size);
       for (const [connection, [first]] of [...this.#connections]) {
         if (!first) continue;

@@ -188,7 +188,7 @@ export class DonorsRun {
     const [world, victim, liars] = [this.#world, this.#victim, this.#liars];
     await this.#put();
     victim.stop(0);
-    for (const end = 2.5 * PERIOD + this.#random.below(PERIOD); world.decided < end; ) await this.#call();
+    for (const end = 2.5 * PERIOD + this.#random.below(PERIOD); world.decided < end;) await this.#call();
     await this.#sleep(0.1);
     for (const self of this.#plan.liars) {
       world.corrupt(self, () => ({

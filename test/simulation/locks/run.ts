@@ -53,7 +53,7 @@ async function play(scene: Scene): Promise<void> {
   if (plan.cutLines) scene.spawn(cutLines(scene));
 
   const watch = async (seconds: number, goesOn: () => boolean): Promise<void> => {
-    for (const endUs = world.nowUs + seconds * SECOND_US; world.nowUs < endUs && goesOn(); ) {
+    for (const endUs = world.nowUs + seconds * SECOND_US; world.nowUs < endUs && goesOn();) {
       await world.scheduler.sleep(CHECK_US);
       judge.checkWaiters(world.nowUs);
     }

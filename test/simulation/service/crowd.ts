@@ -60,7 +60,7 @@ export function crowded({ clients, valueBytes, seconds, lossRate = 0, ...plan }:
     };
     const writeLarge = async (at: number): Promise<void> => {
       const kv = await connectPlainly(world, `crowd ${at}`);
-      for (let puts = 1; ; )
+      for (let puts = 1; ;)
         await kv.put(`k/${at}`, "v".repeat(valueBytes)).then(() => outcome.puts.splice(at, 1, puts++), fail);
     };
     const writeSmall = async (): Promise<void> => {

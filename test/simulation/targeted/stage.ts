@@ -137,7 +137,7 @@ export class Stage {
       for (const [name, queue] of this.cluster.links) {
         const [from, to] = name.split(">").map(Number) as [number, number];
         if (!among.includes(from) || !among.includes(to)) continue;
-        for (let at = 0; at < queue.length; ) {
+        for (let at = 0; at < queue.length;) {
           const message = queue[at] as Message;
           if (types && !types.includes(message.type)) {
             at++;

@@ -90,7 +90,7 @@ test.each(variants([1, 4], [2, 3, 5, 6, 7, 8]))(
       for (; isOpen; reached.audits++) expect((await readBalances(kv)).reduce((sum, each) => sum + each)).toBe(TOTAL);
     };
     const awaitTransfers = async (): Promise<void> => {
-      for (const goal = booked.length + 15; booked.length < goal; )
+      for (const goal = booked.length + 15; booked.length < goal;)
         await new Promise<void>((resolve) => {
           beforeCommit = resolve;
         });

@@ -96,7 +96,7 @@ test("a load of pages, as a mirror makes it, loses under 5 s to a replica that n
     await world.write({ count: 30, bytes: 100_000, perSecond: 50 });
     const [kv, sinceUs] = [await world.connectReader(), world.nowUs];
     let keys = 0;
-    for (let continuation: string | undefined; keys < 30; ) {
+    for (let continuation: string | undefined; keys < 30;) {
       const page = await kv.page({ prefix: "k/", stamps: true, continuation });
       keys += page.entries.length;
       continuation = page.continuation ?? undefined;

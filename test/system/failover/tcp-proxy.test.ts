@@ -22,7 +22,9 @@ async function twoBehindProxy(): Promise<{ proxy: TcpProxy; fronts: readonly num
     const server = createServer((socket) => {
       sockets.add(socket);
       socket.on("error", () => {});
-      socket.on("data", (chunk) => socket.write(`echo:${chunk.subarray(chunk.indexOf(0x7b)).toString("latin1")}`));
+      socket.on("data", (chunk: Buffer) =>
+        socket.write(`echo:${chunk.subarray(chunk.indexOf(0x7b)).toString("latin1")}`),
+      );
     });
     await new Promise<void>((resolve) => server.listen({ host: "127.0.0.1", port: 0 }, resolve));
     backs.push((server.address() as { port: number }).port);

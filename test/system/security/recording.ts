@@ -54,7 +54,7 @@ export function recordedIn(folder: string): Recorded[] {
 
 function linkFrames(stream: Buffer): Buffer[] {
   const frames: Buffer[] = [];
-  for (let at = 0; at + 4 <= stream.length; ) {
+  for (let at = 0; at + 4 <= stream.length;) {
     const end = at + 4 + stream.readUInt32BE(at);
     frames.push(stream.subarray(at + 4, end));
     at = end;
@@ -72,7 +72,7 @@ function httpBody(stream: Buffer): Buffer[] {
 /** The messages of a WebSocket, as they were before the client masked them. */
 function webSocketMessages(stream: Buffer): Buffer[] {
   const messages: Buffer[] = [];
-  for (let at = stream.indexOf("\r\n\r\n") + 4; at + 10 <= stream.length; ) {
+  for (let at = stream.indexOf("\r\n\r\n") + 4; at + 10 <= stream.length;) {
     const second = stream.readUInt8(at + 1);
     const short = second & 0x7f;
     const length = short < 126 ? short : short === 126 ? stream.readUInt16BE(at + 2) : stream.readUInt32BE(at + 6);

@@ -5,7 +5,7 @@
  * writes, not from the client's own prediction.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { readPresent } from "../../../admin/reads/read-present.ts";
 import { isStandard } from "../../../admin/review/finding.ts";
@@ -486,7 +486,7 @@ it(
     const counts = { nonStandard: 0, gains: 0 };
     const orders = fc.shuffledSubarray([0, 1, 2, 3, 4, 5, 6, 7, 8], { minLength: 7 });
     const mutations = fc.array(mutation, { minLength: 1, maxLength: 2 });
-    const property = fc.asyncProperty(fc.nat(all.length - 1), mutations, orders, async (shape, changes, order) => {
+    const property = fc.property(fc.nat(all.length - 1), mutations, orders, async (shape, changes, order) => {
       const { cluster, before, context, review, steps: original } = all[shape] as (typeof all)[number];
       const steps = changes.reduce((list, change) => change(list), original);
       if (!isStandard(reviewed(steps, context))) return void counts.nonStandard++;

@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** Whatever the SDK writes from valid arguments is standard, or its refusal names one of two reasons. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { NON_STANDARD } from "../../../admin/review/finding.ts";
 import { partyOfKey } from "../../../admin/review/parties.ts";
@@ -98,7 +98,7 @@ const change = fc.oneof(
 
 it(
   "only a join with another party's key, and a write that mixes rules with other keys, are not standard",
-  () => {
+  async () => {
     const seen = new Set<string>();
     const state = fc.record({ level: fc.constantFrom(6, 7, 10), open: fc.boolean(), renamed: list(naming) });
     const property = fc.property(change, state, (drawn, { level, open, renamed }) => {
@@ -129,7 +129,7 @@ it(
       if (drawn.type === "write")
         expect(JSON.stringify(drawn.do)).toMatch(/"prefix":"(\.|\.quorate\/)?"|\.quorate\/(rule|quota)/);
     });
-    fc.assert(property, { seed: SEED, numRuns: searched(40_000, 3_000) });
+    await fc.assert(property, { seed: SEED, numRuns: searched(40_000, 3_000) });
     expect([...seen].filter((each) => each.endsWith("true")).sort()).toEqual([
       "addParty true",
       "replaceParty true",

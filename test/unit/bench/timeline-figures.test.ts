@@ -2,7 +2,7 @@
  * Figures of a timeline benchmark: throughput buckets, the throughput of a period, and the longest gap between
  * responses.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   bucketsOf,
@@ -20,8 +20,8 @@ describe("a benchmark's per-interval throughput buckets", () => {
     expect(bucketsOf(answeredMs, { bucketMs: 500, toMs: 2_300 })).toEqual([6, 2, 0, 2]);
   });
 
-  test("count every response in their time range exactly once", () => {
-    fc.assert(
+  test("count every response in their time range exactly once", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(10_000)), fc.integer({ min: 1, max: 900 }), (answeredMs, bucketMs) => {
         const buckets = bucketsOf(answeredMs, { bucketMs, toMs: 9_000 });
         const endMs = buckets.length * bucketMs;

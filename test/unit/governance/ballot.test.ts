@@ -1,5 +1,5 @@
 /** The formats of proposals and ballots (protocol section 11, "Proposals and ballots"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { concat, utf8 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
@@ -54,9 +54,9 @@ describe("a governance proposal", () => {
     expect(new Set([...ids, proposalId(crypto, crypto.sha256(utf8("other")), proposal)]).size).toBe(changes.length + 1);
   });
 
-  it("has a canonical encoding: mutated bytes are rejected or re-encode to the same bytes", () => {
+  it("has a canonical encoding: mutated bytes are rejected or re-encode to the same bytes", async () => {
     const bytes = writeProposal(new Writer(), proposal).finish();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
         const changed = Uint8Array.from(bytes).fill(byte, at, at + 1);
         const reader = new Reader(changed);

@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** The states of a proposal, and how it is finished (protocol section 11, "Proposals and ballots"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { planOf } from "../../../admin/review/plan.ts";
 import type { FinishParts } from "../../../admin/route/finish.ts";
@@ -291,9 +291,8 @@ describe("a single malicious administrator", () => {
         return { type: type ?? of.type, body };
       });
     const numbers = [0, parties.nowMs * 1_000, Number.MAX_SAFE_INTEGER - 100];
-    const proposals = fc
-      .sample(fc.array(step, { minLength: 8, maxLength: 8 }), 60)
-      .map((steps, index) => parties.proposal(steps, { number: numbers[index % 3] as number }));
+    const samples = await fc.sample(fc.array(step, { minLength: 8, maxLength: 8 }), { numRuns: 60 });
+    const proposals = samples.map((steps, index) => parties.proposal(steps, { number: numbers[index % 3] as number }));
     await parties.client().box.post(
       proposals.map((proposal) => parties.approval(3, proposal)),
       WAIT,

@@ -4,7 +4,7 @@
  * real ones.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf, EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
@@ -206,7 +206,7 @@ describe("a replica asked to sign a receipt for a revision and time", () => {
     more: fc.constantFrom("", "", "", "compact", "compact all", "raise", "restart"),
   });
 
-  test("signs only true keys and times in random histories, and can always sign the current revision", () => {
+  test("signs only true keys and times in random histories, and can always sign the current revision", async () => {
     const property = fc.property(fc.nat(3), fc.array(step, { minLength: 1, maxLength: 12 }), (upgradeAt, steps) => {
       const replica = new Replica();
       const made: { revision: number; timeMs: number; key: string; exists: boolean }[] = [];
@@ -245,7 +245,7 @@ describe("a replica asked to sign a receipt for a revision and time", () => {
         expect([made.filter(isFalse), entriesOf(note).map(({ key }) => key)]).toEqual([[], existing]);
       }
     });
-    fc.assert(property, { numRuns: searched(150, 15), seed: 12 });
+    await fc.assert(property, { numRuns: searched(150, 15), seed: 12 });
   });
 });
 

@@ -2,7 +2,7 @@
  * Inputs for property tests of decoders. Random bytes almost never decode, but a valid encoding with one change often
  * does.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Malformed } from "../../../protocol/base/errors.ts";
 
 /** Valid encodings with one byte replaced, inserted, removed or appended. */

@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { TestModule, TestSpecification } from "vitest/node";
@@ -27,6 +27,13 @@ test("every test that imports the support for old releases or a browser is in th
   );
   expect(needing.length).toBeGreaterThan(10);
   expect(needing.filter(({ tier, soakOnly }) => tier !== "external" && tier !== "deploy" && !soakOnly)).toEqual([]);
+});
+
+test("every run of a property is awaited, because its failure would otherwise not fail its test", () => {
+  const floating = /(?<!await )\bfc\s*\.(?:assert|sample)\(/;
+  const sources = globSync("test/**/*.ts", { cwd: root });
+  expect(sources.length).toBeGreaterThan(TEST_FILES.length);
+  expect(sources.filter((path) => floating.test(readFileSync(join(root, path), "utf8")))).toEqual([]);
 });
 
 test("the CI workflow runs every test group", () => {

@@ -4,7 +4,7 @@
  * section 3; section 6, "The state root"). Limits are small, so evictions, full windows and dropped replies are
  * frequent.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -160,9 +160,9 @@ function newBench(level: 0 | 1 | 6): Bench {
 
 test.each(LEVELS)(
   "exactly-once execution matches a reference model for random requests and restarts, at protocol level %i",
-  (level) => {
+  async (level) => {
     const seen = new Map<string, number>();
-    fc.assert(
+    await fc.assert(
       fc.property(scripts, (script) => {
         const bench = newBench(level);
         const model = new Model({ ...limits, maxClients: MAX_CLIENTS[level] }, level);
@@ -210,8 +210,8 @@ test.each(LEVELS)(
 
 test.each([...LEVELS, 6] as const)(
   "the stored client sessions and keys do not depend on when the replica flushes or restarts, at protocol level %i",
-  (level) => {
-    fc.assert(
+  async (level) => {
+    await fc.assert(
       fc.property(scripts, (script) => {
         const steady = newBench(level);
         const interrupted = newBench(level);
@@ -236,8 +236,8 @@ test.each([...LEVELS, 6] as const)(
   },
 );
 
-test("with random requests and client eviction, none is executed twice and a new client with a correct clock is served", () => {
-  fc.assert(
+test("with random requests and client eviction, none is executed twice and a new client with a correct clock is served", async () => {
+  await fc.assert(
     fc.property(scripts, (script) => {
       const bench = newBench(1);
       const executed = new Map<string, number>();

@@ -436,7 +436,7 @@ describe("the administrator command LIST", () => {
       clients: new Set(Array.from({ length: 700 }, () => newClient().id)),
     });
     const seen: string[] = [];
-    for (let after: Digest | null = null; ; ) {
+    for (let after: Digest | null = null; ;) {
       const page = replica.list(after);
       seen.push(...page.clients.map((client) => latin1(client.id)));
       if (page.next === null) break;

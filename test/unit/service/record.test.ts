@@ -1,5 +1,5 @@
 /** Subjects, the floor, the record and names at execution (protocol section 11). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf, EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
@@ -183,7 +183,7 @@ describe("the audit record of administrator commands", () => {
     expect(replica.executor.heldBytes).toBeGreaterThan(400);
   });
 
-  test("does not depend on when a replica restarts or flushes", () => {
+  test("does not depend on when a replica restarts or flushes", async () => {
     const pool = [10, 20, 30].flatMap((number) => [
       granting(number, APP, `${number}`),
       revoking(number + 5, APP),
@@ -202,7 +202,7 @@ describe("the audit record of administrator commands", () => {
       restarting.write();
       expect(dump(restarting.store)).toEqual(dump(steady.store));
     });
-    fc.assert(property, { numRuns: searched(50) });
+    await fc.assert(property, { numRuns: searched(50) });
   });
 
   test("is rejected as corrupt if it has a gap or exists below protocol level 6", () => {

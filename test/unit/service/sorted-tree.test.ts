@@ -1,13 +1,13 @@
 /** Deletion of many keys at once from a sorted tree. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { deleteAll, entriesIn, newTree, sortedKeys } from "../../../server/service/sorted-tree.ts";
 
-test("deleteAll removes exactly the given keys from a sorted tree", () => {
+test("deleteAll removes exactly the given keys from a sorted tree", async () => {
   const number = fc.integer({ min: 0, max: 3_000 });
   // Neighbours are deleted in one pass, and single keys need a pass each.
   const range = fc.tuple(number, fc.integer({ min: 1, max: 400 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 20 }), fc.array(range, { maxLength: 8 }), (held, deleted) => {
       const names = (ranges: [number, number][]): string[] => [
         ...new Set(ranges.flatMap(([from, count]) => Array.from({ length: count }, (_, at) => `${from + at}`))),

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { ChunkBuilder, decodeChunk } from "../../../protocol/ordering/image.ts";
@@ -17,7 +17,7 @@ const textOf = (value: Uint8Array | undefined): string | undefined => value && l
 
 async function appendAll(target: Pick<ImageFile, "append">, model: Map<string, string>): Promise<void> {
   const builder = new ChunkBuilder();
-  for (const left = sorted(model); left.length > 0; ) {
+  for (const left = sorted(model); left.length > 0;) {
     for (const [key, value] of left.splice(0, 7)) builder.add(key, bytesOf(value));
     const chunk = builder.take() as Uint8Array;
     await target.append(chunk, decodeChunk(chunk));
@@ -30,7 +30,7 @@ test("a scratch state reads as its image with all later changes", async () => {
   const value = fc.constantFrom("", "\0", "\x01", "a".repeat(900), "b".repeat(9_000));
   const image = fc.array(fc.tuple(key, value), { maxLength: 60, size: "max" });
   const changes = fc.array(fc.tuple(key, fc.option(value, { freq: 3 })), { maxLength: 60, size: "max" });
-  const property = fc.asyncProperty(image, changes, key, async (entries, written, middle) => {
+  const property = fc.property(image, changes, key, async (entries, written, middle) => {
     const model = new Map<string, string>(entries);
     const state = await ScratchState.open(folder);
     try {

@@ -2,7 +2,7 @@
 /** Commands printed for copy and paste: a shell must read every argument literally, whatever it contains. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
 import { stepsText } from "../../../../cli/view/set-addresses.ts";
@@ -33,9 +33,9 @@ describe("shell quoting in commands that kv prints", () => {
     expect(shellPath("-rf")).toBe("./-rf");
   });
 
-  test("round-trips arbitrary strings through bash", () => {
+  test("round-trips arbitrary strings through bash", async () => {
     const text = fc.string({ unit: fc.constantFrom(..."ab '\"\\$`!*?~#&;|<>()\n\t\u001b\u009bé世-=") });
-    const texts = fc.sample(text, 300).concat("~", "~root", "a b", "it's", "$(id)", "\\x41\n");
+    const texts = (await fc.sample(text, { numRuns: 300 })).concat("~", "~root", "a b", "it's", "$(id)", "\\x41\n");
     const words = pasted(`words ${texts.map(shellWord).join(" ")}`);
     // An empty word at the end of the list would look like the end of it.
     expect(words.flat().filter((word) => word !== "")).toEqual(["words", ...texts.filter((word) => word !== "")]);

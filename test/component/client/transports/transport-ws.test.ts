@@ -311,7 +311,7 @@ test("the SDK's WebSocket masks each frame with a new key (RFC 6455, section 5.3
   let wire = Buffer.alloc(0);
   const port = await rawServer((socket, accepting) => {
     socket.write(Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)]));
-    socket.on("data", (bytes) => {
+    socket.on("data", (bytes: Buffer) => {
       wire = Buffer.concat([wire, bytes]);
     });
   });

@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** What the console shows when it compares two versions of a key. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { differenceOf } from "../../../../apps/console/page/difference.ts";
 
@@ -33,9 +33,9 @@ test("the console's diff of two text values shows the changed lines with three l
   expect(shown("", "a\n")).toEqual(["0 lines removed, 1 added.", "1+a"]);
 });
 
-test("the console's diff of two text values has rows from which both texts can be reconstructed", () => {
+test("the console's diff of two text values has rows from which both texts can be reconstructed", async () => {
   const lines = fc.array(fc.constantFrom("a", "b", "ab", "😀", "😁"), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(lines, lines, (older, newer) => {
       fc.pre(older.join() !== newer.join());
       const { rows } = differenceOf(bytes(older.join("\n")), bytes(newer.join("\n")));

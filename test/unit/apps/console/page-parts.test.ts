@@ -1,6 +1,6 @@
 /** The parts of the console that need no browser: URLs, value display, folders, the instance timeline, charts. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
 import { addressOf, routeIn } from "../../../../apps/console/page/address.ts";
@@ -13,8 +13,8 @@ import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 64 });
 
-test("the console encodes any key or prefix, including a binary one, in its URL and decodes it unchanged", () => {
-  fc.assert(
+test("the console encodes any key or prefix, including a binary one, in its URL and decodes it unchanged", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (key) => {
       expect(routeIn(addressOf({ type: "key", key }))).toEqual({ type: "key", key });
       expect(routeIn(addressOf({ type: "keys", prefix: key }))).toEqual({ type: "keys", prefix: key });
@@ -29,19 +29,21 @@ test("the console encodes any key or prefix, including a binary one, in its URL 
 });
 
 describe("value display in the console", () => {
-  test("saving a displayed value unchanged preserves its bytes", () => {
+  test("saving a displayed value unchanged preserves its bytes", async () => {
     const survives = (value: Uint8Array): void => void expect(bytesIn(shownValue(value))).toEqual(value);
-    fc.assert(fc.property(anyBytes, survives));
-    fc.assert(fc.property(fc.string(), (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
+    await fc.assert(fc.property(anyBytes, survives));
+    await fc.assert(
+      fc.property(fc.string(), (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))),
+    );
   });
 
-  test("shows text as text with its line endings preserved, and other bytes as hexadecimal", () => {
+  test("shows text as text with its line endings preserved, and other bytes as hexadecimal", async () => {
     expect(shownValue(utf8("ä\n<b>"))).toEqual({ form: "text", text: "ä\n<b>" });
     expect(shownValue(utf8("a\r\nb\r\n"))).toEqual({ form: "crlf", text: "a\nb\n" });
     expect(shownValue(utf8("a\rb"))).toEqual({ form: "cr", text: "a\nb" });
     expect(shownValue(utf8("a\r\nb\n"))).toEqual({ form: "mixed", text: "a\u240d\nb\n" });
     const lineEnds = fc.string({ unit: fc.constantFrom("a", "\r", "\n", "\u240d") });
-    fc.assert(fc.property(lineEnds, (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
+    await fc.assert(fc.property(lineEnds, (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
     expect(shownValue(Uint8Array.of(0, 255))).toMatchObject({ form: "hex", text: "00 ff", complete: true });
     expect(shownValue(new Uint8Array(5_000))).toMatchObject({ form: "hex", complete: false });
     expect(bytesIn({ form: "hex", text: "0" })).toBe(null);

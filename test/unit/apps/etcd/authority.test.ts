@@ -1,5 +1,5 @@
 /** The repair of `:authority` in HPACK blocks, and the address that a repaired one names. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { repairAuthority } from "../../../../apps/etcd/authority.ts";
 import { addressOf } from "../../../../apps/etcd/calls.ts";
@@ -50,8 +50,8 @@ test.each([
   expect(repairAuthority(block)).toBe(block);
 });
 
-test("no header block makes the repair throw, and a second repair changes nothing", () => {
-  fc.assert(
+test("no header block makes the repair throw, and a second repair changes nothing", async () => {
+  await fc.assert(
     fc.property(fc.constantFrom([], [0x41]), fc.uint8Array({ maxLength: 300, size: "max" }), (start, rest) => {
       const once = repair([...start, ...rest]);
       expect(repair(once)).toEqual(once);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { FrameFilter } from "../../../../apps/etcd/frame-filter.ts";
 
@@ -19,11 +19,11 @@ function bytesOf({ type, id, length }: Frame): Buffer {
   return frame;
 }
 
-test("the etcd API's HTTP/2 filter removes and reports exactly the valid RST_STREAM frames, however bytes are split", () => {
+test("the etcd API's HTTP/2 filter removes and reports exactly the valid RST_STREAM frames, however bytes are split", async () => {
   const frame = fc.record({ type: fc.constantFrom(0, 1, 3), id: fc.nat(), length: fc.constantFrom(0, 4, 5, 300) });
   const sizes = fc.array(fc.oneof(fc.nat(14), fc.nat(700)), { maxLength: 60, size: "max" });
   const isReset = ({ type, length }: Frame): boolean => type === 3 && length === 4;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(frame, { maxLength: 30, size: "max" }), sizes, (frames, chunkSizes) => {
       const resets: number[] = [];
       const filter = new FrameFilter((id) => resets.push(id));

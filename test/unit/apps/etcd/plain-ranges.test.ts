@@ -1,5 +1,5 @@
 /** Ranges that span several pages, and paginated lists at one revision. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { loadDefinitions } from "../../../../apps/etcd/definitions/load.ts";
 import { encodeEntries } from "../../../../apps/etcd/encoded-entries.ts";
@@ -8,7 +8,7 @@ import { keyValueOf } from "../../../../apps/etcd/operations.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { type Answer, base64, startApiServer } from "./fixture.ts";
 
-test("the etcd API's own encoder for Range entries produces the same bytes as protobufjs", () => {
+test("the etcd API's own encoder for Range entries produces the same bytes as protobufjs", async () => {
   const type = loadDefinitions().lookupType("etcdserverpb.RangeResponse");
   const number = fc.oneof(
     fc.constantFrom(1, 127, 128, 16_383, 16_384, 2 ** 32),
@@ -22,7 +22,7 @@ test("the etcd API's own encoder for Range entries produces the same bytes as pr
     version: number,
     lease: fc.oneof(fc.constant(EMPTY), fc.uint8Array({ minLength: 8, maxLength: 8, min: 1 })),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(entry), (entries) => {
       const expected = type.encode({ kvs: entries.map(keyValueOf) }).finish();
       expect(Buffer.compare(encodeEntries(entries), expected)).toBe(0);

@@ -1,7 +1,7 @@
 /** Request encodings: JSON and gRPC frames. */
 import { Readable } from "node:stream";
 import { deflateSync, gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { loadDefinitions } from "../../../../apps/etcd/definitions/load.ts";
 import { status } from "../../../../apps/etcd/errors.ts";
@@ -93,8 +93,8 @@ test.for([
   await expect(read(name, body)).rejects.toMatchObject({ code: 3 });
 });
 
-test("the etcd API decodes gRPC frames however the byte stream is split", () => {
-  fc.assert(
+test("the etcd API decodes gRPC frames however the byte stream is split", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array()), fc.integer({ min: 1, max: 40 }), (messages, size) => {
       const bytes = Buffer.concat(messages.map((message) => frameOf(message)));
       const reader = new FrameReader(1_000);

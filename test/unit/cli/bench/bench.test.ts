@@ -1,5 +1,5 @@
 /** The benchmark's own arithmetic: what counts as an operation, medians, CPU, and the answers of the echo processes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Arrivals } from "../../../../cli/bench/arrivals.ts";
 import { latencyHistogram, runPhase } from "../../../../cli/bench/closed-loop.ts";
@@ -97,9 +97,9 @@ describe("the load generator of kv bench", () => {
 });
 
 describe("the report of kv bench", () => {
-  test("computes the median of odd-length, even-length and empty lists", () => {
+  test("computes the median of odd-length, even-length and empty lists", async () => {
     expect([median([3, 1, 2]), median([4, 1, 3, 2]), median([7]), median([])]).toEqual([2, 2.5, 7, 0]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer(), { minLength: 1 }), (values) => {
         const middle = median(values);
         expect(values.filter((value) => value < middle).length).toBeLessThanOrEqual(values.length / 2);

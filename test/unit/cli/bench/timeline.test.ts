@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** The benchmark timeline: per-interval counts, the longest gap between responses, and replica events. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { StatusAnswer } from "../../../../admin/members/replica-status.ts";
 import { latencyHistogram, runPhase } from "../../../../cli/bench/closed-loop.ts";
@@ -67,9 +67,9 @@ describe("the benchmark timeline", () => {
     expect(timeline.intervals[0]).toMatchObject({ fromMs: 0, toMs: 100, operations: 1, errors: 0, marks: [] });
   });
 
-  test("counts every response once, in contiguous intervals", () => {
+  test("counts every response once, in contiguous intervals", async () => {
     const moments = fc.array(fc.record({ afterMs: fc.nat(400), ok: fc.boolean() }), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(moments, fc.integer({ min: 10, max: 300 }), (events, intervalMs) => {
         const { timeline, at } = timelineAt(intervalMs);
         at(0).begin();

@@ -1,5 +1,5 @@
 /** Which leader `kv status` advises. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Distance, estimateMs, leaderAdvice, type Sizes } from "../../../../cli/cluster/leader-advice.ts";
 import { statusJson, statusTable } from "../../../../cli/cluster/status-text.ts";
@@ -87,7 +87,7 @@ test("kv status's advice on the best leader ignores a distant member that claims
   expect(leaderAdvice(clusterOf(FOUR, reported, (id) => ({ leader: id === 0 ? 0 : 1 })))).toEqual(honest);
 });
 
-test("kv status recommends a member that lies about its latency as leader only if it is no slower than the current one", () => {
+test("kv status recommends a member that lies about its latency as leader only if it is no slower than the current one", async () => {
   const LIAR = 3;
   const ms = fc.constantFrom(0, 2, 10, 40, 100, 300);
   const times = (length: number) => fc.array(ms, { minLength: length, maxLength: length });
@@ -102,7 +102,7 @@ test("kv status recommends a member that lies about its latency as leader only i
     if (advice?.moveTo !== LIAR) return;
     expect(estimateMs(FOUR, IDS, real, LIAR)).toBeLessThan(estimateMs(FOUR, IDS, real, 0) + 0.001);
   };
-  fc.assert(fc.property(times(16), times(3), check), { numRuns: 3_000, seed: 1 });
+  await fc.assert(fc.property(times(16), times(3), check), { numRuns: 3_000, seed: 1 });
 });
 
 test("kv status advises no leader move while too few replicas are running for a leader change", () => {

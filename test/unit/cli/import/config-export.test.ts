@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** `kv export --nested`, and the refusals of `kv export --format env`. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parse as parseYaml } from "yaml";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
@@ -21,7 +21,7 @@ describe.for([
     expect(format === "json" ? JSON.parse(out) : parseYaml(out)).toEqual({ ...file, db: { ...file.db, port: "5432" } });
   });
 
-  test("is imported as the same keys and values", () => {
+  test("is imported as the same keys and values", async () => {
     const step = fc.constantFrom("a", "a.", "", "1", "<<", "__proto__", "é\n", "x".repeat(1_100));
     const names = fc.array(step, { minLength: 1, maxLength: 3 }).map((steps) => `k/${steps.join("/")}`);
     const odd = ["[1, 2]", "[1.0,1E5,-0]", '["\\u0061"]', '[{"2":1,"1":2}]', '[{"a":1,"a":2}]', "[a]", "~", "", "{ }"];
@@ -34,7 +34,7 @@ describe.for([
         expect(() => write(settings)).toThrow("cannot be both");
       else expect([...parseConfig(utf8(write(settings)), { format, prefix: EMPTY }).settings]).toEqual(settings);
     });
-    fc.assert(property, { numRuns: 200, seed: 1 });
+    await fc.assert(property, { numRuns: 200, seed: 1 });
   });
 
   test("writes nothing if a key is also the parent of another", async () => {

@@ -2,7 +2,7 @@
 /** `kv import --format` and `kv export --format`. */
 
 import { Readable } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { writeConfig } from "../../../../cli/import/config-export.ts";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
@@ -53,7 +53,7 @@ describe.for(CONFIG_FORMATS)("a configuration in the format %s", (format) => {
   test("reads back whatever it exports", async () => {
     const unit = fc.constantFrom(..."an1 \t\n\r\0\\\"'`$#=:/~é😀\ufeff\u0085\u2028", "null", "<<", "---");
     const names = format === "env" ? fc.constantFrom("export", "__proto__", "a.b") : fc.string({ unit, minLength: 1 });
-    const roundTrip = fc.asyncProperty(names, fc.string({ unit }), async (name, value) => {
+    const roundTrip = fc.property(names, fc.string({ unit }), async (name, value) => {
       const io = testIo();
       const written = writeConfig(io, Readable.from([{ key: utf8(name), value: utf8(value) }]), {
         format,

@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** YAML and JSON files give the values that the usual parsers give, and are refused above their limits. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseDocument, stringify } from "yaml";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
@@ -14,14 +14,14 @@ function read(value: Value): unknown {
   return JSON.parse(jsonText(value, { depth: 0, charactersMax: 1e6 }) ?? "");
 }
 
-test("a JSON text has the value of JSON.parse", () => {
+test("a JSON text has the value of JSON.parse", async () => {
   const property = fc.property(fc.json({ stringUnit: "binary" }), (text) => {
     expect(read(parseJsonValue(text))).toEqual(JSON.parse(text));
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
-test("a YAML document has the library's value", () => {
+test("a YAML document has the library's value", async () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -37,7 +37,7 @@ test("a YAML document has the library's value", () => {
     const text = written.replace(/(?<=[:,[{])\n/g, gap);
     expect(read(parseYamlValue(text))).toEqual(parseDocument(text, { schema: "failsafe" }).toJS());
   });
-  fc.assert(property, { numRuns: 200, seed: 1 });
+  await fc.assert(property, { numRuns: 200, seed: 1 });
 });
 
 test.for([

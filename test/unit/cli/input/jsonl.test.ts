@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** Records as JSON lines: any bytes round-trip, and an invalid line is rejected with its reason. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   isBlank,
@@ -22,12 +22,14 @@ const roundTrip = (key: Uint8Array, value: Uint8Array): void => {
 };
 
 describe("JSONL records of kv import and export", () => {
-  test("round-trip any key and value bytes", () => {
-    fc.assert(fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), fc.uint8Array({ maxLength: 60 }), roundTrip));
+  test("round-trip any key and value bytes", async () => {
+    await fc.assert(
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), fc.uint8Array({ maxLength: 60 }), roundTrip),
+    );
   });
 
-  test("round-trip any text, including byte order marks and line separators", () => {
-    fc.assert(
+  test("round-trip any text, including byte order marks and line separators", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", minLength: 1, maxLength: 20 }), fc.string({ unit: "binary" }), (k, v) =>
         roundTrip(utf8(k), utf8(v)),
       ),
@@ -107,7 +109,7 @@ describe("the JSONL line reader of kv import", () => {
   test("returns the same lines however the input is chunked", async () => {
     const text = fc.array(fc.constantFrom("a", "b", "\n", "\r"), { maxLength: 30 }).map((parts) => parts.join(""));
     await fc.assert(
-      fc.asyncProperty(text, fc.array(fc.nat(30), { maxLength: 6 }), async (input, cuts) => {
+      fc.property(text, fc.array(fc.nat(30), { maxLength: 6 }), async (input, cuts) => {
         const bytes = utf8(input);
         const edges = [0, ...cuts.map((cut) => Math.min(cut, bytes.length)).sort((a, b) => a - b), bytes.length];
         const chunks = edges.slice(1).map((end, index) => bytes.subarray(edges[index], end));

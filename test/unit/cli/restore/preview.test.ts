@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** The plan, the preview and the order of `kv restore`, compared with what the real executor does. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { BytesKv } from "../../../../cli/cluster/session.ts";
 import { type Change, makeChanges, planOf, type Step, stepsOf } from "../../../../cli/restore/changes.ts";
@@ -50,33 +50,30 @@ test("the preview refuses a change exactly if the executor does", async () => {
     client: fc.constantFrom(...CLIENTS),
     earlier: fc.dictionary(fc.constantFrom(...KEYS), anyValue, { minKeys: 3 }),
   });
-  const property = fc.asyncProperty(
-    scenario,
-    async ({ level, before, joint, offerTo, quotas, heir, client, earlier }) => {
-      const cluster = new Shared({ level });
-      cluster.grant("heir");
-      cluster.name(id("heir"), "zoe/app");
-      cluster.grant("narrow", { write: ["owned/"] });
-      cluster.name(id("narrow"), "alice/narrow");
-      for (const [writer, key, value] of before) await codeOf(clientOf(cluster, writer).put(key, utf8(value)));
-      const rules = { ...rule("owned/", "owned"), ...rule("append/", "append"), ...rule("joint/", "joint") };
-      expect(cluster.apply({ ...rules, ...joint, ...(heir && successor("zoe", heir)) }).type).toBe("executed");
-      for (const party of offerTo ? ["alice", "bob"] : [])
-        await codeOf(clientOf(cluster, party).put(offer("owned/a"), utf8(offerTo as string)));
-      for (const [party, limit] of Object.entries(quotas)) cluster.apply(quota(party, limit));
+  const property = fc.property(scenario, async ({ level, before, joint, offerTo, quotas, heir, client, earlier }) => {
+    const cluster = new Shared({ level });
+    cluster.grant("heir");
+    cluster.name(id("heir"), "zoe/app");
+    cluster.grant("narrow", { write: ["owned/"] });
+    cluster.name(id("narrow"), "alice/narrow");
+    for (const [writer, key, value] of before) await codeOf(clientOf(cluster, writer).put(key, utf8(value)));
+    const rules = { ...rule("owned/", "owned"), ...rule("append/", "append"), ...rule("joint/", "joint") };
+    expect(cluster.apply({ ...rules, ...joint, ...(heir && successor("zoe", heir)) }).type).toBe("executed");
+    for (const party of offerTo ? ["alice", "bob"] : [])
+      await codeOf(clientOf(cluster, party).put(offer("owned/a"), utf8(offerTo as string)));
+    for (const [party, limit] of Object.entries(quotas)) cluster.apply(quota(party, limit));
 
-      const kv = clientOf(cluster, client);
-      for (const { key } of (await preview(kv, "", earlier)).changes) {
-        const { changes, forbidden, space } = await preview(kv, "", earlier);
-        const change = changes.find((each) => latin1(each.key) === latin1(key)) as Change;
-        const why = forbidden.get(change);
-        const predicted = why ?? (await codeOf((async () => orderedSteps([change], space))()));
-        const code = (await codeOf(make(kv, [[change]]))).replace("INVALID_ARGUMENT", "NOT_PERMITTED");
-        expect(code, `${change.type} ${latin1(key)}: ${predicted}`).toBe(why ? "NOT_PERMITTED" : predicted);
-        outcomes.add(predicted);
-      }
-    },
-  );
+    const kv = clientOf(cluster, client);
+    for (const { key } of (await preview(kv, "", earlier)).changes) {
+      const { changes, forbidden, space } = await preview(kv, "", earlier);
+      const change = changes.find((each) => latin1(each.key) === latin1(key)) as Change;
+      const why = forbidden.get(change);
+      const predicted = why ?? (await codeOf((async () => orderedSteps([change], space))()));
+      const code = (await codeOf(make(kv, [[change]]))).replace("INVALID_ARGUMENT", "NOT_PERMITTED");
+      expect(code, `${change.type} ${latin1(key)}: ${predicted}`).toBe(why ? "NOT_PERMITTED" : predicted);
+      outcomes.add(predicted);
+    }
+  });
   await fc.assert(property, { numRuns: 120, seed: 1 });
   expect([...outcomes]).toEqual(
     expect.arrayContaining(["ok", "QUOTA_EXCEEDED", "it belongs to bob", "only the owner of a key offers it"]),

@@ -1,5 +1,5 @@
 /** Output formats: terminal output is escaped and unambiguous, and JSON is lossless. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { endingOf } from "../../../../cli/terminal/exit.ts";
 import { writeOut } from "../../../../cli/terminal/io.ts";
@@ -19,8 +19,8 @@ describe("kv's escaping of keys and values for display", () => {
     expect(printable(Uint8Array.of(0x61, 0xff, 0x0a))).toBe("a\\xff\\n");
   });
 
-  test("never outputs a control character, and gives different output for different bytes", () => {
-    fc.assert(
+  test("never outputs a control character, and gives different output for different bytes", async () => {
+    await fc.assert(
       fc.property(anyBytes, anyBytes, (a, b) => {
         // biome-ignore lint/suspicious/noControlCharactersInRegex: their absence is the point
         expect(printable(a)).not.toMatch(/[\u0000-\u001f\u007f-\u009f\u2028\u2029]/);
@@ -44,7 +44,7 @@ describe("kv's output", () => {
     expect((await put(true, utf8(value))).toString()).toBe(shown);
     expect((await put(true, Uint8Array.of(0x61, 0x9b, 0x1b, 0x0a))).toString()).toBe("a\\x9b\\x1b\n");
     await fc.assert(
-      fc.asyncProperty(anyBytes, async (bytes) => {
+      fc.property(anyBytes, async (bytes) => {
         expect((await put(true, bytes)).toString()).not.toMatch(/[^\P{Cc}\t\r\n]/u);
       }),
     );

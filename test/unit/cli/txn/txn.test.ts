@@ -1,7 +1,7 @@
 // Tier: slow-unit
 /** `kv txn`: the text and JSON input are equivalent, errors name their location, and results print in every format. */
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { readTxn } from "../../../../cli/commands/txn.ts";
 import { type Committed, committedText, isCutOff } from "../../../../cli/txn/results.ts";
@@ -55,8 +55,8 @@ describe("kv txn text input", () => {
     });
   });
 
-  test("takes quoted text literally, never as an option or a file name", () => {
-    fc.assert(
+  test("takes quoted text literally, never as an option or a file name", async () => {
+    await fc.assert(
       fc.property(fc.string({ minLength: 1, unit: "grapheme" }), fc.string({ unit: "grapheme" }), (key, value) => {
         const { success } = read(`put ${JSON.stringify(key)} ${JSON.stringify(value)}`);
         expect(success).toEqual([op.put(utf8(key), utf8(value), { lease: undefined })]);
@@ -254,7 +254,7 @@ test("kv txn ends with a one-line usage error, never a crash, on invalid UTF-8 o
   );
   const word = fc.constantFrom("if", "else", "put", "get", "--prefix", "a", "''", '"', "=", "missing", "\n", "{", "}");
   await fc.assert(
-    fc.asyncProperty(fc.array(word), async (words) => {
+    fc.property(fc.array(word), async (words) => {
       const { code, err } = await kv(["txn", "--cluster", "/nowhere"], { stdin: words.join(" ") });
       expect(code).toBe(2);
       expect(err).toMatch(/^kv: [^\n]+\n$/);

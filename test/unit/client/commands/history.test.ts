@@ -83,7 +83,7 @@ describe("reading at a revision with the SDK", () => {
     await written(fixture, ["aa", "2"], ["b", "2"]);
     const { revision } = first;
     const keys: string[] = [];
-    for (let { continuation } = first; continuation !== null; ) {
+    for (let { continuation } = first; continuation !== null;) {
       const page = await awaitResult(clock, kv.page({ limit: 1, revision, continuation }));
       keys.push(...page.entries.map(({ key, value }) => key + value));
       continuation = page.continuation;

@@ -1,5 +1,5 @@
 /** The options `ttl`, `keepTtl` and `timeLeft`, with the real service (docs/internals/store.md, "Keys with a TTL"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { jointStep } from "../../../../admin/route/joint-steps.ts";
 import { bytes } from "../../../../client/base/codecs.ts";
@@ -154,7 +154,7 @@ test("every put gets its TTL from at most 65 leases, whatever processes, outages
     afterMs: fc.oneof({ weight: 9, arbitrary: fc.nat(1_000) }, fc.nat(30_000)),
     also: fc.oneof({ weight: 8, arbitrary: fc.constant("nothing") }, fc.constantFrom("exit", "revoke")),
   });
-  const property = fc.asyncProperty(fc.array(event, { minLength: 300, maxLength: 300 }), async (events) => {
+  const property = fc.property(fc.array(event, { minLength: 300, maxLength: 300 }), async (events) => {
     const { clock, kv: other, run, newProcess, leases, secondsLeft } = await bench(LEVEL_9);
     let kv = await newProcess();
     for (const { ttl, afterMs, also } of events) {

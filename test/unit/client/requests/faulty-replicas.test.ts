@@ -1,5 +1,5 @@
 /** Property: up to f replicas that do anything at all never change an answer (protocol sections 1 and 3). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { REPLY_STATUSES } from "../../../../protocol/gateway/client-frames.ts";
@@ -57,7 +57,7 @@ const sizes = fc.constantFrom({ n: 4, f: 1 }, { n: 5, f: 1 }, { n: 7, f: 2 });
 
 describe("a client with faulty replicas", () => {
   test("gets a correct answer to every call if at most f replicas are faulty", async () => {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       sizes,
       fc.array(lie, { minLength: 1, maxLength: 5 }),
       fc.nat(),
@@ -130,7 +130,7 @@ describe("a client with faulty replicas", () => {
   });
 
   test("reports a timed-out write as unknown, and kv.outcome then tells whether it was executed", async () => {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(fc.array(lie, { minLength: 1, maxLength: 3 }), { minLength: 4, maxLength: 4 }),
       async (lies) => {
         const { clock, cluster, kv } = await connected({ timeoutMs: 1_500 });

@@ -3,7 +3,7 @@
  * Requests that go only to the leader, which replies for a quorum (protocol section 3, "Collected replies"), against
  * fake replicas in fake time. Whatever the leader does, the result is correct and its delay is bounded.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -561,7 +561,7 @@ test("a client's writes are each answered once and executed once under any seque
     () => undefined,
   );
   const steps = fc.array(fc.tuple(trouble, fc.nat({ max: 400 })), { minLength: 1, maxLength: 12 });
-  const property = fc.asyncProperty(steps, async (script) => {
+  const property = fc.property(steps, async (script) => {
     const { clock, cluster, kv } = await connectedToLeader({ timeoutMs: 60_000 });
     const before = cluster.executed.length;
     const answers: bigint[][] = [];

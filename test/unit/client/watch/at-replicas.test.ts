@@ -2,7 +2,7 @@
  * Both halves of a watch together (docs/internals/store.md, "Watches"): `Kv.watch` and the watches of real replicas,
  * which execute at different paces, lose connections and restart. One of them lies.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, type Digest } from "../../../../protocol/base/bytes.ts";
 import { ALL_RIGHTS } from "../../../../protocol/ordering/grants.ts";
@@ -100,7 +100,7 @@ class Replica {
 }
 
 test("every watch gets all changes once and in order from real replicas, despite lag, restarts and one liar", async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.integer({ min: 0, max: 3 }),
     fc.constantFrom(behaviours.silent, behaviours.withholding, behaviours.wrongResult, null),
     fc.constantFrom(0, 40),

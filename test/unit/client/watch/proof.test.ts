@@ -4,7 +4,7 @@
  * at arbitrary revisions, and f members collude. Each delivery must be true, complete and in order, and no quorum may
  * answer a later read without it.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { Proof, type Report } from "../../../../client/watch/proof.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
@@ -209,7 +209,7 @@ const sizes = fc.oneof(
 );
 
 describe("a watch with up to f lying replicas", () => {
-  test("delivers exactly the true changes in order, and none that a later read could miss", () => {
+  test("delivers exactly the true changes in order, and none that a later read could miss", async () => {
     const property = fc.property(sizes, fc.integer(), (view, seed) => {
       const run = new Run(view, seed);
       run.random(300);
@@ -218,7 +218,7 @@ describe("a watch with up to f lying replicas", () => {
       expect(run.fault).toBeNull();
       expect(run.delivered).toBeGreaterThanOrEqual(NEWEST);
     });
-    fc.assert(property, { numRuns: searched(1_000) });
+    await fc.assert(property, { numRuns: searched(1_000) });
   });
 
   test("does not deliver an invented change for an interval that other replicas reported as empty", () => {

@@ -1,5 +1,5 @@
 /** Several watches of one client share streams of changes (docs/internals/store.md, "Watches"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { QuorumNews } from "../../../../client/base/quorum-news.ts";
 import { Feed } from "../../../../client/watch/feed.ts";
@@ -165,10 +165,10 @@ function aborter() {
   return { signal: controller.signal, abort: () => controller.abort() };
 }
 
-test("the SDK routes a changed key to exactly the watches whose range contains it", () => {
+test("the SDK routes a changed key to exactly the watches whose range contains it", async () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
   const range = fc.record({ from: key, to: fc.option(key) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 8 }), key, (ranges, name) => {
       const owners = ranges.map(({ from, to }) => ({
         wanted: {

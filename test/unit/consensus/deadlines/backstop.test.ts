@@ -1,5 +1,5 @@
 /** The backstop (protocol section 5, "The backstop"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Backstop, backstopUs, type Situation } from "../../../../server/consensus/deadlines/backstop.ts";
 
@@ -21,9 +21,9 @@ function started(f = 1) {
 }
 
 describe("a request's backstop", () => {
-  it("gives a leader one budget, whatever is decided and however often it returns", () => {
+  it("gives a leader one budget, whatever is decided and however often it returns", async () => {
     const step = fc.record({ us: fc.nat(Math.floor(B_US / 11)), acting: fc.nat(3), decided: fc.nat() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 10 }), (steps) => {
         const { confirm, wait, expectExpiry } = started();
         const waiting = confirm();

@@ -35,7 +35,7 @@ it.each(["before", "after"])(
     let stopped = false;
     const isDue = () =>
       !stopped && (when === "before" ? seconds() >= 18 : cluster.suspicions.some(({ at }) => at !== 0));
-    for (let sequence = 3; !isDone() && seconds() < 30; ) {
+    for (let sequence = 3; !isDone() && seconds() < 30;) {
       if (cores.core(0).queue.pending === 0)
         cluster.request({ sequence: 3 * sequence++, to: [0], text: "x".repeat(300_000) });
       if (held?.message.regency !== cores.core(1).regency) held = null;

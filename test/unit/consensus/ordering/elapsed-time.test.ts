@@ -54,7 +54,7 @@ class Timed {
     const { cluster } = this;
     const lagMs = () => cluster.nowUs / 1_000 - this.reportedMs;
     let [least, most, earlyMs, lateMs] = [lagMs(), Number.NEGATIVE_INFINITY, 0, 0];
-    for (const endUs = cluster.nowUs + seconds * 1_000_000; cluster.nowUs < endUs; ) {
+    for (const endUs = cluster.nowUs + seconds * 1_000_000; cluster.nowUs < endUs;) {
       const { instance } = this.#last;
       each();
       cluster.settle(1);

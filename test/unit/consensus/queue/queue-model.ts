@@ -354,7 +354,7 @@ export class QueueModel {
     const last = events.pop();
     if (!first || !last || events.length === 0) return first;
     events[0] = last;
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       let least = at;
       for (const child of [2 * at + 1, 2 * at + 2]) {
         if (child < events.length && (events[child] as Event).atUs < (events[least] as Event).atUs) least = child;

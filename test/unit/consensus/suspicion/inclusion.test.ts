@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** The inclusion rule, and that a correct leader meets it (protocol section 5, "Inclusion"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { Inclusion } from "../../../../server/consensus/suspicion/inclusion.ts";
@@ -49,7 +49,7 @@ describe("the number of batches that may pass a confirmed request", () => {
   });
 });
 
-it("a correct leader includes every overdue request in a batch before its deadline, under any backlog", () => {
+it("a correct leader includes every overdue request in a batch before its deadline, under any backlog", async () => {
   const account = fc.record({
     pending: fc.integer({ min: 1, max: 30 }),
     sizes: fc.array(fc.constantFrom(100, 1_300, 5_000, 300_000), { minLength: 1, maxLength: 3 }),
@@ -78,5 +78,5 @@ it("a correct leader includes every overdue request in a batch before its deadli
       inclusion.decided(nowUs + 1);
     }
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });

@@ -89,10 +89,12 @@ describe("a replica's Prometheus exporter", () => {
   test("reports a blocked event loop as lag, and resets it for the next scrape", async () => {
     const maxLag = async () =>
       Number((await lines()).find((line) => line.startsWith("quorate_nodejs_eventloop_lag_max"))?.split(" ")[1]);
-    const periods = Object.assign(hooks.createHistogram(), { enable: vi.fn(), disable: vi.fn() });
+    const histogram = () =>
+      Object.assign(hooks.createHistogram(), { enable: vi.fn(), disable: vi.fn(), [Symbol.dispose]: vi.fn() });
+    const periods = histogram();
     const monitor = vi.spyOn(hooks, "monitorEventLoopDelay").mockReturnValue(periods);
     // prom-client gets a histogram of its own.
-    monitor.mockReturnValueOnce(Object.assign(hooks.createHistogram(), { enable: vi.fn(), disable: vi.fn() }));
+    monitor.mockReturnValueOnce(histogram());
     syncBuiltinESMExports();
     metrics.close();
     metrics = new Metrics();

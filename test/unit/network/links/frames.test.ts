@@ -1,5 +1,5 @@
 // Tier: slow-unit
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
@@ -52,16 +52,16 @@ function receiver(secret = key, bytesMax = FRAME_BYTES_MAX) {
 const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
 
 describe("frames between replicas", () => {
-  test("decode to the original messages however the byte stream is split", () => {
-    fc.assert(
+  test("decode to the original messages however the byte stream is split", async () => {
+    await fc.assert(
       fc.property(
         fc.array(messages, { minLength: 1, maxLength: 5 }),
-        fc.infiniteStream(fc.nat(700)),
+        fc.iterator(fc.nat(700), { minLength: Number.POSITIVE_INFINITY }),
         (groups, cuts) => {
           const sealer = withCtr();
           const stream = Buffer.concat(groups.flatMap((group) => packMessages(sealer, group)));
           const end = receiver();
-          for (let at = 0; at < stream.length; ) {
+          for (let at = 0; at < stream.length;) {
             const next = Math.min(stream.length, at + 1 + (cuts.next().value as number));
             expect(end.push(stream.subarray(at, next))).toBeNull();
             at = next;
@@ -126,8 +126,8 @@ describe("frames between replicas", () => {
     expect(end.got.map(String)).toEqual(["a", "bc"]);
   });
 
-  test("made of random bytes deliver nothing and never throw", () => {
-    fc.assert(
+  test("made of random bytes deliver nothing and never throw", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 10 }), (chunks) => {
         const end = receiver();
         for (const chunk of chunks) end.push(chunk);
@@ -137,8 +137,8 @@ describe("frames between replicas", () => {
     );
   });
 
-  test("with a random body are rejected with a fault code", () => {
-    fc.assert(
+  test("with a random body are rejected with a fault code", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (body) => {
         const opener = withCtr();
         const fault = unpackMessages(opener, body, () => expect.unreachable());

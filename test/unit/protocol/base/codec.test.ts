@@ -1,5 +1,5 @@
 // Tier: slow-unit
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";
 import {
@@ -128,16 +128,16 @@ function plain(value: unknown): unknown {
 }
 
 describe("the wire codec", () => {
-  it("decodes every encoded replica message to the original", () => {
-    fc.assert(
+  it("decodes every encoded replica message to the original", async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         expect(plain(decodeMessage(encodeMessage(message)))).toEqual(plain(message));
       }),
     );
   });
 
-  it("either rejects a replica message with one changed byte or re-encodes it to the same bytes", () => {
-    fc.assert(
+  it("either rejects a replica message with one changed byte or re-encodes it to the same bytes", async () => {
+    await fc.assert(
       fc.property(messages, fc.nat(), fc.nat({ max: 255 }), (message, at, byte) => {
         const input = Uint8Array.from(encodeMessage(message));
         input[at % input.length] = byte;
@@ -152,9 +152,9 @@ describe("the wire codec", () => {
     ["replica message", decodeMessage, 5_000],
     ["client frame", decodeClientFrame, 2_000],
     ["gateway frame", decodeGatewayFrame, 2_000],
-  ])("rejects random bytes that are not a valid %s, without throwing", (_, decoder, runs) => {
+  ])("rejects random bytes that are not a valid %s, without throwing", async (_, decoder, runs) => {
     let rejected = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(bytes(300), (input) => {
         const decoded = decoder(input);
         if (isRejection(decoded)) rejected++;
@@ -230,9 +230,9 @@ describe("the CBOR decoder", () => {
     expect(() => decode(list(u32, { max: 2_000_000 }), million)).toThrow(new Malformed("CBOR_ITEMS"));
   });
 
-  it("round-trips integers up to 2^53 - 1 and rejects larger ones", () => {
+  it("round-trips integers up to 2^53 - 1 and rejects larger ones", async () => {
     const schema = record({ a: u53 });
-    fc.assert(
+    await fc.assert(
       fc.property(whole, (a) => {
         expect(decode(schema, encode(schema, { a }))).toEqual({ a });
       }),
@@ -271,8 +271,8 @@ describe("the binary wire format", () => {
     }
   });
 
-  it("round-trips every 53-bit unsigned integer and rejects 2^53", () => {
-    fc.assert(
+  it("round-trips every 53-bit unsigned integer and rejects 2^53", async () => {
+    await fc.assert(
       fc.property(whole, (value) => {
         expect(new Reader(new Writer().u53(value).finish()).u53()).toBe(value);
       }),
@@ -297,8 +297,8 @@ describe("the binary wire format", () => {
         request.kind === "resolve" || request.kind === "administer" ? request.commands.slice(0, 1) : request.commands,
     }));
 
-  it("round-trips client requests, and rejects one with a changed byte or re-encodes it to the same bytes", () => {
-    fc.assert(
+  it("round-trips client requests, and rejects one with a changed byte or re-encodes it to the same bytes", async () => {
+    await fc.assert(
       fc.property(requests, fc.nat(), fc.nat({ max: 255 }), (request, at, byte) => {
         const encoded = encodeRequest(request);
         const decoded = decodeRequest(nodeCrypto, encoded);
@@ -315,8 +315,8 @@ describe("the binary wire format", () => {
     );
   });
 
-  it("rejects a client request with sequence number 0, or one that acknowledges replies to later requests", () => {
-    const [request] = fc.sample(requests, { numRuns: 1, seed: 1 });
+  it("rejects a client request with sequence number 0, or one that acknowledges replies to later requests", async () => {
+    const [request] = await fc.sample(requests, { numRuns: 1, seed: 1 });
     if (!request) throw new Error("no sample");
     expect(() => decodeRequest(nodeCrypto, encodeRequest({ ...request, sequence: 4, ackedBelow: 5 }))).toThrow(
       new Malformed("REQUEST_ACKED"),
@@ -326,7 +326,7 @@ describe("the binary wire format", () => {
     );
   });
 
-  it("round-trips a request's authenticator (MAC vector or signature), with or without public keys", () => {
+  it("round-trips a request's authenticator (MAC vector or signature), with or without public keys", async () => {
     const mac = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(latin1);
     const envelopes = fc.record({
       view: small,
@@ -340,15 +340,15 @@ describe("the binary wire format", () => {
         fc.record({ type: fc.constant("signature" as const), signature, mac }),
       ),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(envelopes, (envelope) => {
         expect(plain(decodeEnvelope(encodeEnvelope(envelope)))).toEqual(plain(envelope));
       }),
     );
   });
 
-  it("rejects a batch with a duplicate request id, a read that bypasses consensus, or trailing bytes", () => {
-    const [request] = fc.sample(requests, { numRuns: 1, seed: 2 });
+  it("rejects a batch with a duplicate request id, a read that bypasses consensus, or trailing bytes", async () => {
+    const [request] = await fc.sample(requests, { numRuns: 1, seed: 2 });
     if (!request) throw new Error("no sample");
     const ordered = encodeRequest({ ...request, kind: "ordered" });
     const batch = (list: readonly Uint8Array[]): Uint8Array =>
@@ -365,7 +365,7 @@ describe("the binary wire format", () => {
 });
 
 describe("store commands and results", () => {
-  it("round-trip through encode and decode", () => {
+  it("round-trip through encode and decode", async () => {
     const commands = fc.oneof(
       fc.record({ type: fc.constant("put" as const), key: bytes(20), value: bytes(50), ifRevision: fc.option(whole) }),
       fc.record({ type: fc.constant("get" as const), key: bytes(20) }),
@@ -380,7 +380,7 @@ describe("store commands and results", () => {
         keysOnly: fc.boolean(),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(commands, (command) => {
         expect(plain(decodeCommand(encodeCommand(command)))).toEqual(plain(command));
       }),

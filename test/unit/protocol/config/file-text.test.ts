@@ -1,5 +1,5 @@
 /** Text files decode to the same text in every supported encoding; JSON errors name their line. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { clusterFileFrom, fileText, jsonFileText, keyFileFrom } from "../../../../protocol/config/file-text.ts";
@@ -85,7 +85,7 @@ describe("the JSON syntax check of cluster files and key files", () => {
     expect(() => keyFileFrom(utf8(wrong), "a.key")).toThrow(why);
   });
 
-  test("reports an error for exactly the texts that JSON.parse rejects", () => {
+  test("reports an error for exactly the texts that JSON.parse rejects", async () => {
     const isJson = (of: string): boolean => {
       try {
         JSON.parse(of);
@@ -112,14 +112,14 @@ describe("the JSON syntax check of cluster files and key files", () => {
       " ",
       "\n",
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part, { maxLength: 9 }), (parts) => {
         const made = parts.join("");
         expect(jsonFaults(made).syntax === null, made).toBe(isJson(made));
       }),
       { numRuns: searched(3_000) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), (json) => {
         expect(jsonFaults(json)).toMatchObject({ syntax: null, repeated: null });
       }),

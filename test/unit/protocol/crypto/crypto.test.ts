@@ -2,7 +2,7 @@
 import type { JsonWebKeyInput, KeyObject } from "node:crypto";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import nacl from "tweetnacl";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { bytesOf, fromHex, hex, latin1, prefixEnd, sameBytes } from "../../../../protocol/base/bytes.ts";
@@ -33,13 +33,13 @@ const SODIUM = join(
 /** Checks `crypto` against a second implementation of the contract, the oracle. */
 function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
   describe(`the ${name} crypto backend`, () => {
-    it("computes the same hashes and MACs as another backend, for short and long messages and keys", () => {
-      fc.assert(
+    it("computes the same hashes and MACs as another backend, for short and long messages and keys", async () => {
+      await fc.assert(
         fc.property(data, (input) => {
           expect(hex(crypto.sha256(input))).toBe(hex(oracle.sha256(input)));
         }),
       );
-      fc.assert(
+      await fc.assert(
         fc.property(fc.uint8Array({ minLength: 1, maxLength: 100 }), data, (secret, input) => {
           expect(hex(crypto.mac(crypto.macKey(secret), input))).toBe(hex(oracle.mac(oracle.macKey(secret), input)));
         }),
@@ -60,8 +60,8 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(crypto.mac(one, new Uint8Array(5))).toBe(first);
     });
 
-    it("produces the same Ed25519 signatures as another backend, and rejects a changed signature or message", () => {
-      fc.assert(
+    it("produces the same Ed25519 signatures as another backend, and rejects a changed signature or message", async () => {
+      await fc.assert(
         fc.property(seed, data, fc.nat({ max: 63 }), (secret, input, at) => {
           const { signKey } = identityFrom(secret, secret);
           const signature = crypto.signer(secret)(input);
@@ -87,8 +87,8 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(() => crypto.agree(new Uint8Array(31), b.boxKey)).toThrow();
     });
 
-    it("computes the same X25519 keys and secrets as another backend, even for non-canonical public keys", () => {
-      fc.assert(
+    it("computes the same X25519 keys and secrets as another backend, even for non-canonical public keys", async () => {
+      await fc.assert(
         fc.property(seed, seed, fc.boolean(), (secret, other, highBit) => {
           const theirs = oracle.boxKeyOf(other);
           expect(hex(crypto.boxKeyOf(other))).toBe(hex(theirs));
@@ -126,8 +126,8 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       },
     );
 
-    it("encrypts with AES-GCM like another backend, and rejects tampered ciphertext or associated data", () => {
-      fc.assert(
+    it("encrypts with AES-GCM like another backend, and rejects tampered ciphertext or associated data", async () => {
+      await fc.assert(
         fc.property(seed, data, data, fc.nat(), (key, covers, input, at) => {
           const used = { key, nonce: key.subarray(0, 12), covers };
           const sealed = crypto.seal(used, input);
@@ -155,8 +155,8 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(hex(crypto.boxKeyOf(boxSecret))).toBe(hex(boxKey));
     });
 
-    it("derives the same HKDF output as another backend", () => {
-      fc.assert(
+    it("derives the same HKDF output as another backend", async () => {
+      await fc.assert(
         fc.property(data, data, data, (secret, salt, info) => {
           expect(hex(crypto.hkdf(secret, salt, info, 48))).toBe(hex(oracle.hkdf(secret, salt, info, 48)));
         }),
@@ -266,13 +266,13 @@ describe("identity key pairs", () => {
 });
 
 describe("byte string helpers", () => {
-  it("round-trip the latin1 and hex encodings, and reject invalid hex", () => {
-    fc.assert(
+  it("round-trip the latin1 and hex encodings, and reject invalid hex", async () => {
+    await fc.assert(
       fc.property(data, (input) => {
         expect([...bytesOf(latin1(input))]).toEqual([...input]);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(data, (input) => {
         expect([...fromHex(hex(input))]).toEqual([...input]);
       }),
@@ -281,9 +281,9 @@ describe("byte string helpers", () => {
     expect(() => fromHex("zz")).toThrow(RangeError);
   });
 
-  it("compute a prefix's range end so that the range contains exactly the keys with that prefix", () => {
+  it("compute a prefix's range end so that the range contains exactly the keys with that prefix", async () => {
     const word = fc.string({ unit: fc.nat({ max: 255 }).map((code) => String.fromCharCode(code)), maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(word, word, (prefix, key) => {
         const end = prefixEnd(prefix);
         const inside = key >= prefix && (end === null || key < end);

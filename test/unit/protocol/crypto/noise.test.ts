@@ -1,6 +1,6 @@
 /** The handshakes of protocol/crypto/noise.ts (protocol section 2, "Encryption"). */
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, EMPTY, fromHex, hex, sameBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
@@ -143,8 +143,8 @@ describe.each([NOISE_KK, NOISE_NK])("the Noise handshake with pattern $name", (p
     expect(payload === null).toBe(known);
   });
 
-  test("rejects changed, truncated, extended and random messages without throwing", () => {
-    fc.assert(
+  test("rejects changed, truncated, extended and random messages without throwing", async () => {
+    await fc.assert(
       fc.property(
         fc.nat(),
         fc.integer({ min: 1, max: 255 }),
@@ -168,9 +168,9 @@ describe.each([NOISE_KK, NOISE_NK])("the Noise handshake with pattern $name", (p
   });
 });
 
-test("the Node.js and browser crypto backends produce the same cipher key stream for any frame lengths", () => {
+test("the Node.js and browser crypto backends produce the same cipher key stream for any frame lengths", async () => {
   const length = fc.oneof({ arbitrary: fc.nat(600), weight: 9 }, { arbitrary: fc.nat(5_000), weight: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(length, { minLength: 40, maxLength: 80 }), (lengths) => {
       const key = new Uint8Array(32).fill(5);
       const pieces = lengths.map((bytes) => nodeCrypto.random(bytes));

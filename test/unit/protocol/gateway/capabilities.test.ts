@@ -2,7 +2,7 @@
  * The frames that are encoded as FETCH_LINKS and LINKS (protocol section 2). Released clients and gateways rely on
  * these bytes.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
@@ -74,7 +74,7 @@ test.each([0, 0xffff_fffd])(
   },
 );
 
-test("the gateway's leader hint for clients round-trips, and decodes to null if its length is wrong", () => {
+test("the gateway's leader hint for clients round-trips, and decodes to null if its length is wrong", async () => {
   const hints = fc.record({
     view: fc.nat(),
     regency: fc.nat(),
@@ -82,7 +82,7 @@ test("the gateway's leader hint for clients round-trips, and decodes to null if 
     direct: fc.boolean(),
     full: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(hints, (hint) => {
       expect(decodeGatewayFrame(encodeLeader(hint))).toEqual({ type: "LEADER", hint });
     }),

@@ -1,5 +1,5 @@
 /** The frame in which the leader replies on behalf of a quorum (protocol section 3). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY, latin1 } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
@@ -45,8 +45,8 @@ function collectedIn(bytes: Uint8Array): CollectedReply {
 }
 
 describe("a frame in which the leader aggregates a quorum's replies to a client", () => {
-  test("decodes to one reply per replica, of which only the leader's has a body", () => {
-    fc.assert(
+  test("decodes to one reply per replica, of which only the leader's has a body", async () => {
+    await fc.assert(
       fc.property(sent, ({ fields, body, result, mac, others }) => {
         const { own, others: theirs } = collectedIn(
           encodeCollectedReply({ ...fields, body, result }, latin1(mac), others),
@@ -62,9 +62,9 @@ describe("a frame in which the leader aggregates a quorum's replies to a client"
     );
   });
 
-  test("verifies against each replica's own MAC, whether read from a Buffer or a Uint8Array", () => {
+  test("verifies against each replica's own MAC, whether read from a Buffer or a Uint8Array", async () => {
     const key = nodeCrypto.macKey(new Uint8Array(32).fill(1));
-    fc.assert(
+    await fc.assert(
       fc.property(fields, small, digest, digest, (fields, replica, cluster, client) => {
         const ids = { cluster, client };
         const macs = [fields, { ...fields, replica }].map((reply) => macOfReply(nodeCrypto, key, ids, reply));
@@ -84,8 +84,8 @@ describe("a frame in which the leader aggregates a quorum's replies to a client"
     );
   });
 
-  test("is rejected when truncated, unless only the result bytes at its end are cut", () => {
-    fc.assert(
+  test("is rejected when truncated, unless only the result bytes at its end are cut", async () => {
+    await fc.assert(
       fc.property(sent, fc.nat(), ({ fields, body, result, mac, others }, length) => {
         const frame = encodeCollectedReply({ ...fields, body, result }, latin1(mac), others);
         const cut = decodeGatewayFrame(frame.subarray(0, length % frame.length));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../../protocol/base/errors.ts";
@@ -53,21 +53,21 @@ function plain(value: unknown): unknown {
 }
 
 describe("the encoding of a membership change (protocol section 7)", () => {
-  it("round-trips every kind of change, and the invitation of a new replica", () => {
-    fc.assert(
+  it("round-trips every kind of change, and the invitation of a new replica", async () => {
+    await fc.assert(
       fc.property(reconfiguration, (value) => {
         expect(plain(decodeReconfiguration(encodeReconfiguration(value)))).toEqual(plain(value));
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(member, (value) => {
         expect(plain(decodeInvitation(encodeInvitation(value)))).toEqual(plain({ member: value, view: null }));
       }),
     );
   });
 
-  it("is canonical: altered bytes are rejected or re-encode to themselves", () => {
-    fc.assert(
+  it("is canonical: altered bytes are rejected or re-encode to themselves", async () => {
+    await fc.assert(
       fc.property(reconfiguration, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, at, by) => {
         const bytes = encodeReconfiguration(value);
         const index = at % bytes.length;
@@ -84,16 +84,16 @@ describe("the encoding of a membership change (protocol section 7)", () => {
     );
   });
 
-  it("throws Malformed for truncated, extended or random bytes", () => {
+  it("throws Malformed for truncated, extended or random bytes", async () => {
     const malformed = (bytes: Uint8Array) => expect(() => decodeReconfiguration(bytes)).toThrow(Malformed);
-    fc.assert(
+    await fc.assert(
       fc.property(reconfiguration, fc.nat(), (value, at) => {
         const bytes = encodeReconfiguration(value);
         malformed(bytes.subarray(0, at % bytes.length));
         malformed(Buffer.concat([bytes, new Uint8Array(1)]));
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         malformed(bytes);
       }),
@@ -145,9 +145,9 @@ describe("member address validation", () => {
   });
 });
 
-it("a joining replica's READY signature covers the cluster, view, instance, state digest, id, keys and address", () => {
+it("a joining replica's READY signature covers the cluster, view, instance, state digest, id, keys and address", async () => {
   const claims = fc.record({ cluster: digest, view: digest, member, instance: fc.maxSafeNat(), root: digest });
-  fc.assert(
+  await fc.assert(
     fc.property(claims, claims, (one, other) => {
       const statementOf = ({ cluster, ...claim }: typeof one) => plain(readyStatement(cluster, claim));
       const withOneChange = [

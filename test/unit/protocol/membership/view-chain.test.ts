@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
@@ -234,8 +234,8 @@ describe("the encoding of a membership change proof", () => {
   });
   const bytesOfLink = (value: Link) => Buffer.from(encodeLink(value)).toString("hex");
 
-  it("round-trips, is canonical, and rejects truncated, extended or random bytes without throwing", () => {
-    fc.assert(
+  it("round-trips, is canonical, and rejects truncated, extended or random bytes without throwing", async () => {
+    await fc.assert(
       fc.property(link, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, at, by) => {
         const bytes = encodeLink(value);
         const decoded = decodeLink(bytes);
@@ -251,7 +251,7 @@ describe("the encoding of a membership change proof", () => {
       }),
       { numRuns: 60 },
     );
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => isRejection(decodeLink(bytes))));
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => isRejection(decodeLink(bytes))));
   });
 
   it("requires voters in ascending order, and enforces the limits on votes, batch size and total size", () => {

@@ -1,5 +1,5 @@
 /** Administrator statements: encoding, required signatures and type detection (protocol sections 2, 7). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { isRejection, Malformed } from "../../../../protocol/base/errors.ts";
@@ -57,8 +57,8 @@ const anySigned = fc
   });
 
 describe("the encoding of a signed administrator command", () => {
-  test("round-trips, and its first byte identifies the command type", () => {
-    fc.assert(
+  test("round-trips, and its first byte identifies the command type", async () => {
+    await fc.assert(
       fc.property(anySigned, (signed) => {
         const bytes = encodeSignedStatement(signed);
         const decoded = decodeSignedStatement(bytes);
@@ -75,10 +75,10 @@ describe("the encoding of a signed administrator command", () => {
     );
   });
 
-  test("throws Malformed for random or mutated bytes unless they re-encode to themselves", () => {
+  test("throws Malformed for random or mutated bytes unless they re-encode to themselves", async () => {
     const inputs = fc.oneof(fc.uint8Array({ maxLength: 400 }), mutationsOf(anySigned.map(encodeSignedStatement)));
     const outcomes = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(inputs, (bytes) => {
         const decoded = malformedOr(() => decodeSignedStatement(bytes));
         outcomes.add(decoded === "malformed" ? decoded : "decoded");

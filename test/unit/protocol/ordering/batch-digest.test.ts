@@ -1,5 +1,5 @@
 /** The digest of a batch (protocol section 1, "Batch digest"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf, concat, utf8 } from "../../../../protocol/base/bytes.ts";
 import { Writer } from "../../../../protocol/base/layout.ts";
@@ -56,8 +56,8 @@ describe("the digest of a request batch (protocol section 1)", () => {
     expect(digestOf(outlined([SMALL, bytesOf(sha256(LARGE)), SMALL]))).not.toBe(digestOf(BATCH));
   });
 
-  test("can be computed for malformed batches without throwing", () => {
-    fc.assert(
+  test("can be computed for malformed batches without throwing", async () => {
+    await fc.assert(
       fc.property(fc.nat(40), fc.uint8Array({ maxLength: 100 }), (kept, rest) => {
         expect(digestOf(concat([BATCH.subarray(0, kept), rest]))).toHaveLength(32);
       }),

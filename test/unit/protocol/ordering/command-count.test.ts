@@ -1,5 +1,5 @@
 /** Replicas of all releases must estimate the same cost, or they would disagree about a client's debt. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { decoded, isRejection } from "../../../../protocol/base/errors.ts";
 import { TXN_DEPTH_MAX } from "../../../../protocol/base/limits.ts";
@@ -25,12 +25,12 @@ const { transaction } = fc.letrec<{ transaction: Uint8Array; operations: Uint8Ar
     ),
 }));
 
-test("counting a transaction's parts agrees with decoding it, also if it is damaged or cut short", () => {
+test("counting a transaction's parts agrees with decoding it, also if it is damaged or cut short", async () => {
   const damage = fc.option(fc.tuple(fc.nat(), fc.nat(255)));
   const property = fc.property(transaction, damage, fc.constantFrom(0, 0, 0, 1), (whole, damaged, cut) => {
     const command = whole.slice(0, whole.length - cut);
     if (damaged) command[damaged[0] % command.length] = damaged[1];
     expect(countCommands([command])).toBe(countByDecoding(command));
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });

@@ -1,5 +1,5 @@
 /** Rights per key prefix: which ranges prefixes cover, and the encoding of grants (protocol section 2, "Rights"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../../protocol/base/errors.ts";
@@ -37,16 +37,16 @@ function keysUpTo(length: number): string[] {
 const KEYS = keysUpTo(4);
 
 describe("the access check against a client's granted key prefixes", () => {
-  test("allows a key if and only if it starts with one of the prefixes", () => {
-    fc.assert(
+  test("allows a key if and only if it starts with one of the prefixes", async () => {
+    await fc.assert(
       fc.property(prefixes, key, (list, one) => {
         expect(covers(canonicalPrefixes(list), rangeOfKey(one))).toBe(list.some((prefix) => one.startsWith(prefix)));
       }),
     );
   });
 
-  test("allows a range only if every key in it starts with one of the prefixes", () => {
-    fc.assert(
+  test("allows a range only if every key in it starts with one of the prefixes", async () => {
+    await fc.assert(
       fc.property(prefixes, key, fc.option(key), (list, from, to) => {
         const canonical = canonicalPrefixes(list);
         if (!covers(canonical, { from, to })) return;
@@ -61,9 +61,9 @@ describe("the access check against a client's granted key prefixes", () => {
     );
   });
 
-  test("denies a range only if it contains a key that starts with none of the prefixes", () => {
+  test("denies a range only if it contains a key that starts with none of the prefixes", async () => {
     const bytes = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte));
-    fc.assert(
+    await fc.assert(
       fc.property(prefixes, key, fc.option(key), (list, from, to) => {
         const canonical = canonicalPrefixes(list);
         if (covers(canonical, { from, to })) return;
@@ -94,8 +94,8 @@ describe("the access check against a client's granted key prefixes", () => {
   });
 });
 
-test("normalizing a list of granted key prefixes is idempotent and keeps the same keys covered", () => {
-  fc.assert(
+test("normalizing a list of granted key prefixes is idempotent and keeps the same keys covered", async () => {
+  await fc.assert(
     fc.property(prefixes, key, (list, one) => {
       const canonical = canonicalPrefixes(list);
       expect(canonicalPrefixes(canonical)).toEqual(canonical);
@@ -119,8 +119,8 @@ describe("the encoding of client access grants", () => {
     .filter(({ read, write }) => read.length + write.length > 0)
     .map((grant): Grant => ({ ...grant, read: canonicalPrefixes(grant.read), write: canonicalPrefixes(grant.write) }));
 
-  test("round-trips every grant", () => {
-    fc.assert(
+  test("round-trips every grant", async () => {
+    await fc.assert(
       fc.property(anyGrant, (grant) => {
         const decoded = decodeGrant(encodeGrant(grant));
         expect({ ...decoded, keys: hex(decoded.keys) }).toEqual({ ...grant, keys: hex(grant.keys) });
@@ -128,13 +128,13 @@ describe("the encoding of client access grants", () => {
     );
   });
 
-  test("throws Malformed for random or altered bytes unless they re-encode to themselves", () => {
+  test("throws Malformed for random or altered bytes unless they re-encode to themselves", async () => {
     const near = fc.tuple(anyGrant, fc.nat(), fc.nat({ max: 255 })).map(([grant, at, byte]) => {
       const bytes = encodeGrant(grant);
       bytes[at % bytes.length] = byte;
       return bytes;
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 120 }), near), (bytes) => {
         try {
           expect(hex(encodeGrant(decodeGrant(bytes)))).toBe(hex(bytes));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import {
@@ -53,8 +53,8 @@ const sortedEntries = fc
   .map((entries) => entries.sort(([a], [b]) => (a < b ? -1 : 1)));
 
 describe("checkpoint chunks", () => {
-  it("decode to the entries that were added", () => {
-    fc.assert(
+  it("decode to the entries that were added", async () => {
+    await fc.assert(
       fc.property(sortedEntries, (entries) => {
         const [chunk, ...others] = chunksOf(entries);
         expect(others).toEqual([]);
@@ -64,10 +64,10 @@ describe("checkpoint chunks", () => {
     );
   });
 
-  it("are rejected as Malformed if made of random or mutated bytes, unless they re-encode to themselves", () => {
+  it("are rejected as Malformed if made of random or mutated bytes, unless they re-encode to themselves", async () => {
     const valid = sortedEntries.map((entries) => chunksOf(entries)[0] as Uint8Array);
     const outcomes = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), mutationsOf(valid)), (input) => {
         const entries = malformedOr(() => decodeChunk(input));
         outcomes.add(entries === "malformed" ? entries : "decoded");
@@ -78,8 +78,8 @@ describe("checkpoint chunks", () => {
     expect(outcomes).toEqual(new Set(["decoded", "malformed"]));
   });
 
-  it("never throw anything but Malformed when decoded after corruption or truncation", () => {
-    fc.assert(
+  it("never throw anything but Malformed when decoded after corruption or truncation", async () => {
+    await fc.assert(
       fc.property(sortedEntries, fc.nat(), fc.nat(255), fc.nat(8), (entries, at, byte, cut) => {
         const chunk = chunksOf(entries)[0] as Uint8Array;
         const damaged = Uint8Array.from(chunk.subarray(0, Math.max(0, chunk.length - cut)));
@@ -135,10 +135,10 @@ describe("a checkpoint", () => {
   const header = imageHeader(nodeCrypto, place, summaries(chunks));
   const root = rootOf(nodeCrypto, view, header);
 
-  it("has a chunk manifest that round-trips, and throws only Malformed for random bytes or invalid sizes", () => {
+  it("has a chunk manifest that round-trips, and throws only Malformed for random bytes or invalid sizes", async () => {
     expect(decodeManifest(encodeManifest(summaries(chunks)))).toEqual(summaries(chunks));
     expect(decodeManifest(encodeManifest([]))).toEqual([]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), (input) => {
         const decodedChunks = malformedOr(() => decodeManifest(input));
         if (decodedChunks !== "malformed") expect(encodeManifest(decodedChunks)).toEqual(Buffer.from(input));

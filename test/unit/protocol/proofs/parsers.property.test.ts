@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** Each proof parser rejects its input, or accepts exactly what the matching serializer writes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
@@ -73,16 +73,16 @@ describe("the receipt and evidence parsers", () => {
       (text) => receiptText(parseReceipt(text)),
     ],
     ["evidence files", [evidence], (text) => evidenceText(parseEvidence(text))],
-  ])("reject mutated %s or re-serialize them to the same bytes", (_, texts, again) => {
+  ])("reject mutated %s or re-serialize them to the same bytes", async (_, texts, again) => {
     const seen = new Set<boolean>();
     const property = fc.property(mutated(texts), (text) => {
       seen.add(outcomeOf(() => expect(again(text)).toBe(text)) === "accepted");
     });
-    fc.assert(property, { numRuns: searched(2_000) });
+    await fc.assert(property, { numRuns: searched(2_000) });
     expect(seen.size).toBe(2);
   });
 
-  it("round-trip random signed statements, and do not alter an intact receipt when undoing email damage", () => {
+  it("round-trip random signed statements, and do not alter an intact receipt when undoing email damage", async () => {
     const key = fc.oneof(
       fc.uint8Array({ minLength: 1 }).map((bytes) => String.fromCharCode(...bytes)),
       fc.constantFrom("=3D", "end", ">", "quorate/0123456789abcdef/1"),
@@ -95,10 +95,10 @@ describe("the receipt and evidence parsers", () => {
       const text = receiptText({ text: noteText(note), signatures, values });
       expect(withSavedText(text, (found) => found)).toBe(text);
     });
-    fc.assert(property, { numRuns: searched(200) });
+    await fc.assert(property, { numRuns: searched(200) });
   });
 
-  it("never let a mutated file prove anything new, and give only short, printable error messages", () => {
+  it("never let a mutated file prove anything new, and give only short, printable error messages", async () => {
     const [honest] = judgeFiles(notary.trust(), [receipt]).verdicts;
     const [entry] = honest?.type === "receipt" ? honest.receipt.entries : [];
     const property = fc.property(mutated([receipt, evidence]), fc.nat(1), (text, known) => {
@@ -112,7 +112,7 @@ describe("the receipt and evidence parsers", () => {
       expect(verdict.receipt).toMatchObject({ revision: 5n, timeMs: notary.keys().timeMs, signers: [0, 1, 2] });
       expect([[entry], [{ ...entry, value: null, valueBytes: null }]]).toContainEqual(verdict.receipt.entries);
     });
-    fc.assert(property, { numRuns: searched(600) });
+    await fc.assert(property, { numRuns: searched(600) });
   });
 
   // With quadratic time in any of them, the test would run for hours.

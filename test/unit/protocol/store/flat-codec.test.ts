@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { decode, decodeShort, encode, list, type Schema, text } from "../../../../protocol/base/codec.ts";
@@ -39,8 +39,8 @@ describe.each([
   ["results", results, store.storeResultSchema, store.encodeStoreResult, decodeFlatResult, store.decodeStoreResult],
   ["pages", pages, store.storeResultSchema, store.encodeStoreResult, decodeFlatResult, store.decodeStoreResult],
 ])("the flat codec of %s", (_, values, schema: Schema<unknown>, encodeFast, decodeFlat, decodeFast) => {
-  it("writes the bytes of cbor-x, and reads them back", () => {
-    fc.assert(
+  it("writes the bytes of cbor-x, and reads them back", async () => {
+    await fc.assert(
       fc.property(values, (value) => {
         const encoded = encodeFast(value as never);
         expect(hex(encoded)).toBe(hex(encode(schema, value)));
@@ -50,9 +50,9 @@ describe.each([
     );
   });
 
-  it("accepts or rejects changed, truncated and extended input exactly like cbor-x", () => {
+  it("accepts or rejects changed, truncated and extended input exactly like cbor-x", async () => {
     const byte = fc.oneof(fc.nat({ max: 255 }), fc.constantFrom(0, 0x18, 0x1b, 0x20, 0x58, 0xf6));
-    fc.assert(
+    await fc.assert(
       fc.property(values, fc.nat(), byte, fc.constantFrom(-2, -1, 0, 0, 0, 1), (value, at, changed, more) => {
         const encoded = encode(schema, value);
         const input = Buffer.concat([encoded], encoded.length + more);
@@ -64,7 +64,7 @@ describe.each([
   });
 });
 
-it("the decoder of short inputs accepts or rejects any command exactly like cbor-x", () => {
+it("the decoder of short inputs accepts or rejects any command exactly like cbor-x", async () => {
   const comparison = fc.record({ from: bytes, to: fc.option(bytes), target: border, relation: border, number, bytes });
   const others = fc.oneof(
     variant("txn", { conditions: fc.array(comparison), success: fc.array(bytes), failure: fc.array(bytes) }),
@@ -77,7 +77,7 @@ it("the decoder of short inputs accepts or rejects any command exactly like cbor
     variant("compact", { revision: fc.constant(Number.MAX_SAFE_INTEGER) }),
   );
   const schema: Schema<unknown> = store.storeCommandSchema;
-  fc.assert(
+  await fc.assert(
     fc.property(others, fc.option(fc.nat()), fc.nat({ max: 255 }), (value, at, changed) => {
       const input = Buffer.from(encode(schema, value));
       if (at !== null) input[at % input.length] = changed;
@@ -115,11 +115,11 @@ describe("the flat codec", () => {
     expect(() => store.decodeStoreResult(write(max + 1))).toThrow("SHAPE_");
   });
 
-  it("writes text with the bytes of cbor-x", () => {
+  it("writes text with the bytes of cbor-x", async () => {
     const texts = fc.array(fc.string({ unit: "grapheme", maxLength: 300, size: "max" }), { maxLength: 3 });
     const ascii = fc.array(fc.string({ maxLength: 300, size: "max" }), { maxLength: 3 });
     const schema = list(text({ max: 10_000 }), { max: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(texts, ascii), (all) => {
         expect(hex(encodePage(all))).toBe(hex(encode(schema, all)));
       }),
@@ -127,7 +127,7 @@ describe("the flat codec", () => {
   });
 
   const LISTS = ["page", "pageAt", "stampedPageAt", "changes", "stampedChanges"];
-  it.each(LISTS)("writes the result %s with the bytes of cbor-x", (type) => {
+  it.each(LISTS)("writes the result %s with the bytes of cbor-x", async (type) => {
     const entry = fc.record({
       key: bytes,
       value: fc.option(bytes),
@@ -139,7 +139,7 @@ describe("the flat codec", () => {
     });
     const entries = fc.array(entry, { maxLength: 30, size: "max" });
     const ofPages = { revision: number, more: fc.boolean(), next: fc.option(bytes), entries };
-    fc.assert(
+    await fc.assert(
       fc.property(variant(type, { ...ofPages, after: number, upTo: number, changes: entries }), (page) => {
         expect(hex(store.encodeStoreResult(page as never))).toBe(hex(encode(store.storeResultSchema, page as never)));
       }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { hasRights, permissionsOf } from "../../../../protocol/governance/permissions.ts";
 import { canonicalPrefixes } from "../../../../protocol/store/key-ranges.ts";
@@ -12,7 +12,7 @@ const client = (names: string[], parent: fc.Arbitrary<string | null>) =>
     parent,
   });
 
-it("hasRights agrees with permissionsOf, for main and added clients of any party", () => {
+it("hasRights agrees with permissionsOf, for main and added clients of any party", async () => {
   const clients = fc.record({
     main: client(["alice", "alice", "alice", "alice/app", "gone"], fc.constantFrom(null, null, null, null, "added")),
     added: client(["alice/app", "alice/app", "alice/app", "bob/app", "gone/app"], fc.constant("main")),
@@ -31,6 +31,6 @@ it("hasRights agrees with permissionsOf, for main and added clients of any party
       verdicts.add(`${id} ${hasRights(sources, id)}`);
     }
   });
-  fc.assert(agrees, { numRuns: 5_000, seed: 1 });
+  await fc.assert(agrees, { numRuns: 5_000, seed: 1 });
   expect(verdicts.size).toBe(4);
 });

@@ -56,7 +56,7 @@ test("watches take the free room of the heap, and beyond that an allowance that 
       bench.heapRoom = { freeBytes: 200_000 - bench.watches.heldBytes, reservedBytes: 0, allowanceBytes: 40_000 };
       return bench.receive(reader, watchOf());
     };
-    for (let left = 500; left > 0 && ask() === "taken"; ) left--;
+    for (let left = 500; left > 0 && ask() === "taken";) left--;
     return Math.round((bench.watches.heldBytes - before) / 10_000);
   };
   const readers = [..."abcde"].map(readerOf);

@@ -1,5 +1,5 @@
 /** The index of watched ranges, against a plain list (docs/internals/store.md, "Watches"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type OwnedRange, RangeIndex } from "../../../../server/requests/watches/range-index.ts";
 
@@ -12,13 +12,13 @@ function contains({ from, to }: Named, at: string): boolean {
   return from <= at && (to === null || at < to);
 }
 
-test("the index of watched key ranges returns and removes exactly the ranges that contain a given key, in order", () => {
+test("the index of watched key ranges returns and removes exactly the ranges that contain a given key, in order", async () => {
   const action = fc.oneof(
     fc.record({ add: fc.array(range, { minLength: 1, maxLength: 400 }) }),
     fc.record({ take: key }),
     fc.record({ delete: fc.nat() }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 30 }), (actions) => {
       const index = new RangeIndex<string>();
       let model: Named[] = [];

@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** The replicas' side of watches (docs/internals/store.md, "At the replicas"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../../protocol/base/limits.ts";
 import type { Rights } from "../../../../protocol/ordering/grants.ts";
@@ -139,7 +139,7 @@ describe("a watch at a replica", () => {
 });
 
 describe("a replica's watch notifications", () => {
-  test("have no gap, duplicate or partial revision, however batches and notifications are split", () => {
+  test("have no gap, duplicate or partial revision, however batches and notifications are split", async () => {
     const key = fc.constantFrom("a", "aa", "ab", "b", "ba", "c");
     const range = fc.record({ from: key, to: fc.option(key) });
     const wanted = fc.record({
@@ -161,7 +161,7 @@ describe("a replica's watch notifications", () => {
     );
     let answers = 0;
     let ends = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { minLength: 10, maxLength: 60 }), (actions) => {
         replica = new WatchedStore();
         const readers = [1, 2, 3, 4].map((number) => new Reader(clientNamed(`reader ${number}`)));

@@ -1,5 +1,5 @@
 /** A count skips versions and is metered at once, but must give the results and costs of a key-by-key scan. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, EMPTY } from "../../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../../protocol/base/levels.ts";
@@ -23,8 +23,8 @@ function storeAfter(changes: readonly [key: string, deletes: boolean][]): KvStor
   return store;
 }
 
-test("the store counts the keys of a scan, and stops at the same key, at every revision", () => {
-  fc.assert(
+test("the store counts the keys of a scan, and stops at the same key, at every revision", async () => {
+  await fc.assert(
     fc.property(history, bounds, fc.nat(9), (changes, bounds, keysMax) => {
       const store = storeAfter(changes);
       const range = { ...bounds, reverse: false };
@@ -39,8 +39,8 @@ test("the store counts the keys of a scan, and stops at the same key, at every r
   );
 });
 
-test("a count inside a transaction sees its changes, and stops at the same key as a scan", () => {
-  fc.assert(
+test("a count inside a transaction sees its changes, and stops at the same key as a scan", async () => {
+  await fc.assert(
     fc.property(history, history, bounds, fc.nat(9), (committed, changes, bounds, keysMax) => {
       const store = storeAfter(committed);
       const view = new Overlay(store, store);
@@ -59,9 +59,9 @@ test("a count inside a transaction sees its changes, and stops at the same key a
   );
 });
 
-test("a count near the batch's limit is refused and charged like one that meters each key", () => {
+test("a count near the batch's limit is refused and charged like one that meters each key", async () => {
   const budget = fc.record({ left: quarters, used: quarters, reserve: quarters });
-  fc.assert(
+  await fc.assert(
     fc.property(history, bounds, budget, (changes, { from, to }, budget) => {
       const store = storeAfter(changes);
       const meter = (run: (work: Work) => unknown) => {

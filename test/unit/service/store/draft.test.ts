@@ -1,5 +1,5 @@
 /** Limits on results are checked before encoding, so a wrong size would change which transactions are refused. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";
 import { encode } from "../../../../protocol/base/codec.ts";
@@ -17,7 +17,7 @@ const entry = fc.record({
   lease: fc.constantFrom("", "12345678"),
 });
 
-test("the draft of a page, also inside transactions, has the size and the bytes of its schema's encoding", () => {
+test("the draft of a page, also inside transactions, has the size and the bytes of its schema's encoding", async () => {
   const entries = fc.array(entry, { maxLength: 30, size: "max" });
   const property = fc.property(number, fc.option(key), entries, (revision, next, entries) => {
     const wire = entries.map((each) => ({ ...each, key: bytesOf(each.key), lease: bytesOf(each.lease) }));
@@ -36,5 +36,5 @@ test("the draft of a page, also inside transactions, has the size and the bytes 
     expect(draft.bytes).toBe(outer.length);
     expect(latin1(draft.encode())).toBe(latin1(outer));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -3,7 +3,7 @@
  * Random histories against a model that keeps every version (docs/internals/store.md, "History"): reads at every
  * revision, across restarts, the change from level 1 to level 2, and every bound of what is kept.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { searched } from "../../../support/soak.ts";
 import { dump } from "../fixtures.ts";
@@ -59,8 +59,8 @@ function* run(bench: StoreBench, { raisedAfter, raisedTo, steps }: Script): Gene
   }
 }
 
-test("reads at every retained revision match a model that keeps all versions, also after a restart", () => {
-  fc.assert(
+test("reads at every retained revision match a model that keeps all versions, also after a restart", async () => {
+  await fc.assert(
     fc.property(script, (given) => {
       const bench = new StoreBench();
       for (const { restart } of run(bench, given)) {
@@ -78,8 +78,8 @@ test("reads at every retained revision match a model that keeps all versions, al
   );
 });
 
-test("the key-value store's entries and memory estimate do not depend on when the replica restarts", () => {
-  fc.assert(
+test("the key-value store's entries and memory estimate do not depend on when the replica restarts", async () => {
+  await fc.assert(
     fc.property(script, (given) => {
       const steady = new StoreBench();
       const restarted = new StoreBench();

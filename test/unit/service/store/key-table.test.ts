@@ -1,5 +1,5 @@
 /** The table of all keys, compared with a Map, while keys are added, deleted, written again and removed. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { KeyTable } from "../../../../server/service/store/key-table.ts";
 import { byteOrder } from "../fixtures.ts";
@@ -7,7 +7,7 @@ import { byteOrder } from "../fixtures.ts";
 const ALL = { from: "", to: null, reverse: false } as const;
 const KEYS = 1_500;
 
-test("the in-memory key index (KeyTable) gives each key its own slot, and its range scans match a Map model", () => {
+test("the in-memory key index (KeyTable) gives each key its own slot, and its range scans match a Map model", async () => {
   const action = fc.constantFrom("put", "delete", "remove", "look");
   const key = fc.integer({ min: 0, max: KEYS - 1 });
   // An action concerns many keys, because `settle` moves keys that are neighbours together.
@@ -48,7 +48,7 @@ test("the in-memory key index (KeyTable) gives each key its own slot, and its ra
       expect(new Set(sorted.map(([, { slot }]) => slot)).size).toBe(sorted.length);
     }
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test.each(["add", "remove"])("the empty key has no slot after a lookup of another key and one %s", (action) => {

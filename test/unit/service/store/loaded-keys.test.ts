@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { buildTree, deleteAll } from "../../../../server/service/sorted-tree.ts";
 import { KeyTable } from "../../../../server/service/store/key-table.ts";
@@ -30,12 +30,12 @@ function expectLoads(keys: readonly string[]): void {
   }
 }
 
-test("loaded and restored keys are listed in byte order, and deleted ones apart", () => {
+test("loaded and restored keys are listed in byte order, and deleted ones apart", async () => {
   const ending = fc.string({ unit: fc.constantFrom("\0", "\x01", "\xff"), maxLength: 6 });
   const key = fc
     .tuple(fc.constantFrom("\0", "\xff\xff\xff\xff", "a/long/prefix", "beyond the radix".repeat(5)), ending)
     .map((parts) => parts.join(""));
-  fc.assert(fc.property(fc.array(key, { maxLength: 600, size: "max" }), expectLoads), { seed: 1, numRuns: 20 });
+  await fc.assert(fc.property(fc.array(key, { maxLength: 600, size: "max" }), expectLoads), { seed: 1, numRuns: 20 });
 });
 
 test("keys that were chosen to collide are loaded into the trees directly", () => {

@@ -1,5 +1,5 @@
 /** A key is in a lock's queue for its whole life, or never (docs/internals/store.md, "Locks and elections"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { reservedId, reservedIndexOf } from "../../../../protocol/store/lease-ids.ts";
@@ -11,9 +11,9 @@ import { put, set } from "./fixture.ts";
 const CLUSTER = "\xff".repeat(32) as Digest;
 const idOf = (digits: string): string => latin1(fromHex(digits.padStart(16, "0")));
 
-test("the index of a reserved id is found again, also where the ids wrap around", () => {
+test("the index of a reserved id is found again, also where the ids wrap around", async () => {
   const clusters = fc.oneof(fc.constant(CLUSTER), fc.uint8Array({ minLength: 32, maxLength: 32 }).map(latin1));
-  fc.assert(
+  await fc.assert(
     fc.property(clusters, fc.integer({ min: 0, max: 2 ** 44 - 1 }), (cluster, index) => {
       expect(reservedIndexOf(cluster as Digest, reservedId(cluster as Digest, index))).toBe(index);
     }),

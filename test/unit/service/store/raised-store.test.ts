@@ -1,5 +1,5 @@
 /** The key-value service at level 2, through an executor: older commands, the UPGRADE, HISTORY, and corruption. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -65,8 +65,8 @@ const batches = fc.array(
   { minLength: 1, maxLength: 20, size: "max" },
 );
 
-test("get, put, delete, cas and range give the same answers after an upgrade to protocol level 2, also after restarts", () => {
-  fc.assert(
+test("get, put, delete, cas and range give the same answers after an upgrade to protocol level 2, also after restarts", async () => {
+  await fc.assert(
     fc.property(batches, fc.integer({ min: 0, max: 10 }), (all, raisedAfter) => {
       const old = bench();
       const raised = bench();

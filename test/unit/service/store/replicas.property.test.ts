@@ -4,7 +4,7 @@
  * of them started again and however it divided the batches into groups (docs/internals/store.md, "History"). The
  * batches mix all commands: transactions, ranges, leases and compactions.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
@@ -64,8 +64,8 @@ const batches = fc.array(
 
 test.each([2, 6])(
   "random store commands give the same results and state whenever a replica flushes or restarts, at protocol level %i",
-  (level) => {
-    fc.assert(
+  async (level) => {
+    await fc.assert(
       fc.property(batches, (all) => {
         const open = () =>
           new Bench({ levelNewest: level, store: new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]) });

@@ -1,5 +1,5 @@
 /** The commands `shareLease` and `timeLeft` (docs/internals/store.md, "Keys with a TTL"). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX } from "../../../../protocol/base/limits.ts";
@@ -20,7 +20,7 @@ const setUnder = (lease: Uint8Array, key: string): StoreCommand => ({
 const sharedBy = (cluster: Shared, label: string, seconds: number): Uint8Array =>
   bytesOf(cluster.run(label, share(seconds)).id as string);
 
-test("a client has at most 65 shared leases for one step, through outages, restarts and interference", () => {
+test("a client has at most 65 shared leases for one step, through outages, restarts and interference", async () => {
   const event = fc.oneof(
     { weight: 6, arbitrary: fc.record({ afterMs: fc.integer({ min: 0, max: 1_000 }) }) },
     fc.record({ afterMs: fc.integer({ min: 1_000, max: 1_000_000 }) }),
@@ -47,7 +47,7 @@ test("a client has at most 65 shared leases for one step, through outages, resta
       expect(cluster.usage("alice")?.leases).toBeLessThanOrEqual(65);
     }
   });
-  fc.assert(property, { seed: 78, numRuns: 4, endOnFailure: true });
+  await fc.assert(property, { seed: 78, numRuns: 4, endOnFailure: true });
 });
 
 test("a shared lease is found again after a restart, and never for another client", () => {

@@ -3,7 +3,7 @@
  * Random transactions, nested and with ranges, compared with a reference interpreter (interpreter.ts). There are few
  * keys, so that operations often overlap.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../../protocol/base/errors.ts";
@@ -100,14 +100,14 @@ const LEVELS = [LEVEL_2, LEVEL_4];
 
 test.each(LEVELS)(
   "at protocol level %i, random transactions match a reference interpreter, and a refused one changes nothing",
-  (level) => {
+  async (level) => {
     const seen = new Set<unknown>();
     const step = fc.oneof(
       { weight: 6, arbitrary: treeOf(3) },
       { weight: 3, arbitrary: alone },
       { weight: 2, arbitrary: compaction },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 2, maxLength: 12 }), (steps) => {
         const bench = new Bench(new ModelStore(), level);
         const interpreter = new Interpreter(level);
@@ -136,10 +136,10 @@ test.each(LEVELS)(
   },
 );
 
-test("a transaction with randomly corrupted bytes never throws, and changes nothing if refused", () => {
+test("a transaction with randomly corrupted bytes never throws, and changes nothing if refused", async () => {
   let executed = 0;
   const damages = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(treeOf(2), damages, (tree, places) => {
       const bytes = encodeStoreCommand(transaction(tree)).slice();
       for (const [place, byte] of places) bytes[place % bytes.length] = byte;

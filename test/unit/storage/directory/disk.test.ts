@@ -1,6 +1,6 @@
 // Tier: slow-unit
 /** Storage on the simulated disk: the contract, and injected faults. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { QuorateError } from "../../../../protocol/base/errors.ts";
 import type { JournalRecord, Storage } from "../../../../storage/base/contract.ts";
@@ -473,7 +473,7 @@ describe("an acknowledged journal write that the disk loses", () => {
   it("is detected on reopening, unless later writes had superseded it", { timeout: 60_000 }, async () => {
     let found = 0;
     await fc.assert(
-      fc.asyncProperty(steps, fc.nat(), async (given, pick) => {
+      fc.property(steps, fc.nat(), async (given, pick) => {
         const intact = await run(given, null);
         expect(intact.damaged).toBe(false);
         fc.pre(intact.writes > 1);
