@@ -7,9 +7,9 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { HistoryPoint, Position } from "../../protocol/base/position.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
-import type { WrittenRanges } from "../state/written-ranges.ts";
 import type { KeptHistory } from "./kept-history.ts";
 import type { DiskObserver } from "./watched-store.ts";
+import type { WrittenRanges } from "./written-ranges.ts";
 
 /**
  * The journal's first record: the cluster, the replica and the genesis digest h(0) that the directory was created for.

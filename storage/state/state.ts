@@ -32,6 +32,7 @@ import {
 } from "../base/byte-store.ts";
 import type { StateSnapshot, StateStore } from "../base/contract.ts";
 import { WriteQueue } from "../base/write-queue.ts";
+import { WrittenRanges } from "../base/written-ranges.ts";
 import {
   decodeApplied,
   encodeApplied,
@@ -56,7 +57,6 @@ import {
   sealedWithCrc,
   unseal,
 } from "./records.ts";
-import { WrittenRanges } from "./written-ranges.ts";
 
 interface Group {
   readonly changes: ReadonlyMap<string, Uint8Array | null>;

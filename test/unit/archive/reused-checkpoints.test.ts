@@ -4,7 +4,7 @@ import { utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
 import { Checkpoints } from "../../../server/archive/checkpoints.ts";
-import { WrittenRanges } from "../../../storage/state/written-ranges.ts";
+import { WrittenRanges } from "../../../storage/base/written-ranges.ts";
 import { FakeClock, MemoryJournal, MemoryState, signerOf, someEntries, viewOfSize } from "./fixture.ts";
 
 /** A replica with a checkpoint of several chunks at instance 1. */
