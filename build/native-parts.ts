@@ -18,7 +18,7 @@ function part(name: string, repository: string, licence: string, notices: readon
 export const IN_UWS: readonly Part[] = [
   part("uWebSockets", "unetworking/uwebsockets", "Apache-2.0", [APACHE]),
   part("uSockets", "unetworking/usockets", "Apache-2.0", [APACHE]),
-  // BoringSSL changed its licence. The binary for Node.js 20 is from before that.
+  // BoringSSL changed its licence. A binary does not say which revision it has.
   part("BoringSSL", "google/boringssl", "Apache-2.0 AND OpenSSL AND ISC AND MIT", [
     notice("boringssl"),
     notice("boringssl-apache"),

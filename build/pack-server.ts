@@ -1,8 +1,7 @@
 /**
- * `npm run pack:server` makes the package for servers: the files of `npm pack`, and the binaries of sodium-native and,
- * for each supported Node.js, of uWebSockets.js. They are for this system, or for a named one:
- * `npm run pack:server -- linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from the upstream release in that
- * directory, instead of the repackaging that npm installs. `--without-uws` leaves it out.
+ * `npm run pack:server` makes the package for servers: the files of `npm pack`, and the binary of sodium-native for
+ * this system, or for a named one: `npm run pack:server -- linux-arm64`. `--uws FOLDER` adds uWebSockets.js from the
+ * makers' release in that directory (decision 063).
  */
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
@@ -15,8 +14,8 @@ import { declareAlso, noticesIn, type Part, packageAt } from "./contents.ts";
 import { IN_SODIUM, IN_UWS, notice } from "./native-parts.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-/** The ABI versions of Node.js 20, 22 and 24. */
-const NODE_MODULE_VERSIONS = [115, 127, 137];
+/** The ABI version of Node.js 26. */
+const ABI_MIN = 147;
 
 interface Packed {
   readonly filename: string;
@@ -35,82 +34,75 @@ function refuse(why: string): never {
   process.exit(2);
 }
 
-function readArguments(): { system: string; named: string | undefined; withUws: boolean } {
+function readArguments(): { system: string; uwsFolder: string | null } {
   try {
+    // The last release documents --without-uws, which is now the default.
     const options = { uws: { type: "string" }, "without-uws": { type: "boolean" } } as const;
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
     const [system = `${process.platform}-${process.arch}`, ...more] = positionals;
-    const withUws = !values["without-uws"];
-    if (more.length === 0 && (withUws || values.uws === undefined)) return { system, named: values.uws, withUws };
+    // npm runs scripts in the root of the project, wherever the user is.
+    const uwsFolder = values.uws === undefined ? null : resolve(process.env.INIT_CWD ?? ".", values.uws);
+    if (more.length === 0 && !(uwsFolder && values["without-uws"])) return { system, uwsFolder };
   } catch {
     // The usage message below is more helpful.
   }
-  return refuse("usage: npm run pack:server -- [SYSTEM] [--uws FOLDER | --without-uws]");
+  return refuse("usage: npm run pack:server -- [SYSTEM] [--uws FOLDER]");
 }
 
 function digestsOf(folder: string, files: readonly string[]): Record<string, string> {
   return Object.fromEntries(files.map((file) => [`sha256:${file}`, hash("sha256", readFileSync(join(folder, file)))]));
 }
 
-const { system, named, withUws } = readArguments();
-const installed = dirname(fileURLToPath(import.meta.resolve("uWebSockets.js")));
-// npm runs scripts in the root of the project, wherever the user is.
-const binaries = named === undefined ? installed : resolve(process.env.INIT_CWD ?? ".", named);
-const sodium = dirname(fileURLToPath(import.meta.resolve("sodium-native")));
-if (!existsSync(`${binaries}/`)) refuse(`the directory ${binaries} does not exist`);
-const wanted = (withUws ? NODE_MODULE_VERSIONS : []).map(
-  (version) => `uws_${system.replace("-", "_")}_${version}.node`,
-);
-const there = readdirSync(binaries);
-const names = wanted.filter((name) => there.includes(name));
-if (names.length < (named === undefined ? wanted.length : 1)) {
-  const systems = new Set(there.flatMap((name) => /^uws_(.+)_137\.node$/.exec(name)?.[1]?.replace("_", "-") ?? []));
-  if (systems.size === 0)
-    refuse(`${binaries} has no ${wanted.join(", ")}: specify an unpacked release of uWebSockets.js`);
-  refuse(`uWebSockets.js has binaries for ${[...systems].join(", ")}, not for ${system}: use npm pack`);
-}
-if (!existsSync(join(sodium, "prebuilds", system))) refuse(`sodium-native has no binary for ${system}: use npm pack`);
-
-function uwsPart(): Part {
-  const manifest = there.includes("package.json") ? readFileSync(join(binaries, "package.json"), "utf8") : "{}";
-  const { name, version } = JSON.parse(manifest) as { name?: string; version?: string };
-  const repackaging = packageAt(installed);
-  const isRepackaged = name === repackaging.name;
-  const source = isRepackaged
-    ? `a third party's repackaging, the npm package ${name}@${version}`
-    : `the makers' release ${version ?? "of unknown version"}, from a folder that the operator named`;
-  const own = noticesIn(binaries);
-  return {
+/** The binaries in a release of uWebSockets.js for `system` and each supported Node.js, and their entry in the SBOM. */
+function uwsIn(folder: string, system: string): { folder: string; names: string[]; part: Part } {
+  if (!existsSync(`${folder}/`)) refuse(`the directory ${folder} does not exist`);
+  const there = readdirSync(folder);
+  const prefix = `uws_${system.replace("-", "_")}_`;
+  const needed = `${prefix}${ABI_MIN}.node`;
+  if (!there.includes(needed))
+    refuse(`${folder} has no ${needed}: specify an unpacked release of uWebSockets.js, v20.67 or later`);
+  const names = there.filter(
+    (name) => name.startsWith(prefix) && Number.parseInt(name.slice(prefix.length), 10) >= ABI_MIN,
+  );
+  const manifest = there.includes("package.json") ? readFileSync(join(folder, "package.json"), "utf8") : "{}";
+  const { version } = JSON.parse(manifest) as { version?: string };
+  const source = `the makers' release ${version ?? "of unknown version"}, from a folder that the operator named`;
+  const part = {
     name: "uWebSockets.js",
     version,
-    purl: isRepackaged
-      ? `pkg:npm/${name}@${version}`
-      : `pkg:github/unetworking/uwebsockets.js${version ? `@v${version}` : ""}`,
+    purl: `pkg:github/unetworking/uwebsockets.js${version ? `@v${version}` : ""}`,
     licence: "Apache-2.0",
-    notices: [notice("uwebsockets"), ...(own.length > 0 ? own : repackaging.notices)],
-    properties: { source, ...digestsOf(binaries, names) },
+    notices: [notice("uwebsockets"), ...noticesIn(folder)],
+    properties: { source, ...digestsOf(folder, names) },
     parts: IN_UWS,
   };
+  return { folder, names, part };
 }
+
+const { system, uwsFolder } = readArguments();
+const sodium = dirname(fileURLToPath(import.meta.resolve("sodium-native")));
+if (!existsSync(join(sodium, "prebuilds", system))) refuse(`sodium-native has no binary for ${system}: use npm pack`);
+const uws = uwsFolder === null ? null : uwsIn(uwsFolder, system);
 
 const staged = mkdtempSync(join(tmpdir(), "quorate-pack-"));
 try {
   for (const { path } of npmPack("--dry-run").files) cpSync(join(ROOT, path), join(staged, path));
-  mkdirSync(join(staged, "dist/uws"));
-  for (const name of names) copyFileSync(join(binaries, name), join(staged, "dist/uws", name));
+  if (uws) {
+    mkdirSync(join(staged, "dist/uws"));
+    for (const name of uws.names) copyFileSync(join(uws.folder, name), join(staged, "dist/uws", name));
+    console.error(`uWebSockets.js: ${uws.part.properties?.source} (${uws.folder})`);
+  }
   mkdirSync(join(staged, "dist/sodium"));
   const sodiumName = `sodium_${system.replace("-", "_")}.node`;
   copyFileSync(join(sodium, "prebuilds", system, "sodium-native.node"), join(staged, "dist/sodium", sodiumName));
-  const uws = withUws ? uwsPart() : null;
   const properties = digestsOf(join(staged, "dist/sodium"), [sodiumName]);
-  declareAlso(join(staged, "dist"), [...(uws ? [uws] : []), { ...packageAt(sodium), properties, parts: IN_SODIUM }]);
+  declareAlso(join(staged, "dist"), [
+    ...(uws ? [uws.part] : []),
+    { ...packageAt(sodium), properties, parts: IN_SODIUM },
+  ]);
   const { filename } = npmPack(staged, "--pack-destination", staged);
   const packed = filename.replace(/\.tgz$/, `-${system}.tgz`);
   copyFileSync(join(staged, filename), packed);
-  console.error(
-    `uWebSockets.js: ${uws ? `${uws.properties?.source} (${binaries})` : "left out; replicas will use ws"}`,
-  );
-  for (const name of wanted) if (!names.includes(name)) console.error(`${name} is missing: that Node.js will use ws`);
   console.log(packed);
 } finally {
   rmSync(staged, { recursive: true, force: true });

@@ -9,7 +9,7 @@ import { BATCH_BYTES_MAX, DISK_RESERVE_BYTES_MIN } from "../../protocol/base/lim
 import type { Environment } from "../../protocol/config/setting-variables.ts";
 import type { EffectiveSettings } from "../../protocol/status.ts";
 import type { ServerConfig } from "../config.ts";
-import { whyNoUws } from "../network/gateway/uws.ts";
+import { NOT_INSTALLED, whyNoUws } from "../network/gateway/uws.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import { heapFor } from "../replica/process-memory.ts";
 
@@ -98,7 +98,8 @@ function mib(bytes: number): string {
 function processWarnings({ workers, tls }: ServerConfig, surroundings: Surroundings): string[] {
   const { heapBytes, memoryBytes, cores, env, noUws } = surroundings;
   const warnings: string[] = [];
-  if (noUws !== null && !tls) warnings.push(`${NO_UWS} (${noUws}): falling back to ws, which uses more CPU`);
+  // The library is optional, so only an installed one that does not load is worth a message.
+  if (noUws !== null && noUws !== NOT_INSTALLED && !tls) warnings.push(`${NO_UWS} (${noUws}), so ws serves clients`);
   const wanted = readVariable(env, "QUORATE_HEAP_MIB");
   if (wanted && Number(wanted) * MIB !== heapBytes) {
     const why = "the variable applies only to the kv-server command, and its minimum is 128";

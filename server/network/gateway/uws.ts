@@ -75,7 +75,7 @@ export interface Uws {
 /** The server library for the gateway. "auto" uses uWebSockets.js where its binary loads. */
 export type Implementation = "uws" | "ws" | "auto";
 
-/** The server package bundles a binary for each Node.js version (build/pack-server.ts). */
+/** Where `npm run pack:server -- --uws FOLDER` puts the binary for this version of Node.js. */
 function packedBinary(): string {
   const { platform, arch, versions } = process;
   return fileURLToPath(new URL(`../../../uws/uws_${platform}_${arch}_${versions.modules}.node`, import.meta.url));
@@ -90,14 +90,18 @@ export async function loadUws(): Promise<Uws> {
   return createRequire(packed)(existsSync(packed) ? packed : "uWebSockets.js") as Uws;
 }
 
+export const NOT_INSTALLED = "it is not installed";
+
 /** A one-line reason why uWebSockets.js cannot be loaded, or null if it can. */
 export async function whyNoUws(): Promise<string | null> {
   try {
     await loadUws();
     return null;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "MODULE_NOT_FOUND") return "it is not installed";
-    const lines = String(error instanceof Error ? error.message : error).split("\n");
+    if ((error as NodeJS.ErrnoException).code === "MODULE_NOT_FOUND") return NOT_INSTALLED;
+    const message = String(error instanceof Error ? error.message : error);
+    if (message.includes("Cannot find module")) return "it has no binary for this system and version of Node.js";
+    const lines = message.split("\n");
     // The library's message begins with the supported platforms. Its last line names the problem.
     return lines.findLast((line) => line.trim() !== "")?.trim() ?? "unknown";
   }

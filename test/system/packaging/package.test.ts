@@ -15,7 +15,6 @@ import { commitOf } from "../../../build/commit.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
 import { blocksOf, PROGRAM_PAGES, programOf } from "../../support/pages.ts";
 import { compiled, type Ended, run } from "../../support/programs.ts";
-import { SOAK } from "../../support/soak.ts";
 
 const COMPILE_MS_MAX = 240_000;
 const root = fileURLToPath(new URL("../../..", import.meta.url));
@@ -234,14 +233,11 @@ test("the package's SBOM lists LevelDB, Snappy and every package that npm instal
   ]);
 });
 
-test("the server package built with --without-uws has libsodium, but no uWebSockets.js", async () => {
+test("the default server package has libsodium, but no uWebSockets.js", async () => {
   const cwd = temporaryFolder();
   const script = pathToFileURL(join(root, "build/pack-server.ts"));
   expect(await run(script, ["--without-uws", "--uws", "."], { cwd })).toMatchObject({ code: 2 });
-  const { code, stdout, stderr } = await run(script, ["linux-x64", "--without-uws"], {
-    cwd,
-    timeoutMs: COMPILE_MS_MAX,
-  });
+  const { code, stdout, stderr } = await run(script, ["linux-x64"], { cwd, timeoutMs: COMPILE_MS_MAX });
   expect(code, stderr).toBe(0);
   const files = execFileSync("tar", ["-xvzf", stdout.trim()], { cwd, encoding: "utf8" });
   expect(files.match(/\w+\.node$/gm)).toEqual(["sodium_linux_x64.node"]);
@@ -250,34 +246,36 @@ test("the server package built with --without-uws has libsodium, but no uWebSock
   expect(names).not.toContain("uWebSockets.js");
 }, 300_000);
 
-if (SOAK)
-  test("the server package's build takes uWebSockets.js from the --uws option, and lists the binaries' components in its SBOM", async () => {
-    const cwd = temporaryFolder();
-    const pack = (...args: string[]) =>
-      run(pathToFileURL(join(root, "build/pack-server.ts")), ["linux-x64", ...args], {
-        cwd,
-        env: { INIT_CWD: cwd },
-        timeoutMs: COMPILE_MS_MAX,
-      });
-    mkdirSync(join(cwd, "release"));
-    expect(await pack("--uws", "release")).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining("has no uws_linux_x64"),
+test("the server package's build takes uWebSockets.js from the --uws option, and lists the binaries' components in its SBOM", async () => {
+  const cwd = temporaryFolder();
+  const pack = (...args: string[]) =>
+    run(pathToFileURL(join(root, "build/pack-server.ts")), ["linux-x64", ...args], {
+      cwd,
+      env: { INIT_CWD: cwd },
+      timeoutMs: COMPILE_MS_MAX,
     });
-    writeFileSync(join(cwd, "release/package.json"), '{"name":"uWebSockets.js","version":"20.99.0"}');
-    for (const node of [127, 137]) writeFileSync(join(cwd, `release/uws_linux_x64_${node}.node`), "stand-in");
-    const { code, stdout, stderr } = await pack("--uws", "release");
-    expect(code, stderr).toBe(0);
-    expect(stderr).toMatch(/the makers' release 20\.99\.0.*\n.*_115\.node is missing/);
-    execFileSync("tar", ["-xzf", stdout.trim()], { cwd });
-    expect(readFileSync(join(cwd, "package/dist/uws/uws_linux_x64_137.node"), "utf8")).toBe("stand-in");
-    const parts = declared(join(cwd, "package/dist"));
-    expect([...parts.keys()]).toEqual(expect.arrayContaining(["ws", "BoringSSL", "lsquic", "libsodium"]));
-    expect(parts.get("uWebSockets.js")?.properties).toContainEqual({
-      name: "quorate:sha256:uws_linux_x64_137.node",
-      value: hash("sha256", "stand-in"),
-    });
-  }, 300_000);
+  mkdirSync(join(cwd, "release"));
+  writeFileSync(join(cwd, "release/uws_linux_x64_137.node"), "for an older Node.js");
+  expect(await pack("--uws", "release")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("has no uws_linux_x64_147.node"),
+  });
+  writeFileSync(join(cwd, "release/package.json"), '{"name":"uWebSockets.js","version":"20.99.0"}');
+  for (const name of ["x64_147", "x64_151", "arm64_147"])
+    writeFileSync(join(cwd, `release/uws_linux_${name}.node`), "stand-in");
+  const { code, stdout, stderr } = await pack("--uws", "release");
+  expect(code, stderr).toBe(0);
+  expect(stderr).toContain("the makers' release 20.99.0");
+  const files = execFileSync("tar", ["-xvzf", stdout.trim()], { cwd, encoding: "utf8" });
+  expect(files.match(/uws_\w+\.node$/gm)?.sort()).toEqual(["uws_linux_x64_147.node", "uws_linux_x64_151.node"]);
+  expect(readFileSync(join(cwd, "package/dist/uws/uws_linux_x64_147.node"), "utf8")).toBe("stand-in");
+  const parts = declared(join(cwd, "package/dist"));
+  expect([...parts.keys()]).toEqual(expect.arrayContaining(["ws", "BoringSSL", "lsquic", "libsodium"]));
+  expect(parts.get("uWebSockets.js")?.properties).toContainEqual({
+    name: "quorate:sha256:uws_linux_x64_147.node",
+    value: hash("sha256", "stand-in"),
+  });
+}, 300_000);
 
 test("the prepare script builds on npm install and npm pack, but npx reuses an existing build", async () => {
   const cwd = temporaryFolder();

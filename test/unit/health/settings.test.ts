@@ -28,11 +28,15 @@ test("a replica's status reports the settings that are in effect, not the config
   });
 });
 
+test("a replica without uWebSockets.js reports its gateway, and no warning", () => {
+  expect(reported({ noUws: "it is not installed" })).toMatchObject({ gateway: "ws", warnings: [] });
+});
+
 test.each<[string, string, Parameters<typeof reported>[0]]>([
   ["its heap size differs from QUORATE_HEAP_MIB", "although QUORATE_HEAP_MIB", { env: { QUORATE_HEAP_MIB: "64" } }],
   ["its heap is too large for its memory", "too large for this replica's 1024 MiB", { heapBytes: 4096 * MIB }],
   ["it has more worker threads than free cores", "needs free cores", { workers: 8 }],
-  ["uWebSockets.js is not installed", "uWebSockets.js is not available", { noUws: "it is not installed" }],
+  ["uWebSockets.js does not load", "uWebSockets.js is not available", { noUws: "version GLIBC_2.38 not found" }],
   [
     "mirrored prefixes are set at a protocol level without mirrors",
     "mirrored has no effect",

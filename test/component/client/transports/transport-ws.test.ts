@@ -113,16 +113,16 @@ function rawServer(answer: (socket: net.Socket, accepting: string) => void): Pro
   return listen(server);
 }
 
-const noUws = await whyNoUws();
+// test/system/packaging/uws.test.ts runs this file on a Node.js where the library loads.
+const uwsRows = (await whyNoUws()) === null ? ([["uWebSockets.js", "ws", uwsServer]] as const) : [];
 
 test.for([
   ["the ws library", "ws", () => wsServer(echo)],
   ["the ws library with TLS", "wss", () => wssServer({ trusted: true })],
-  ["uWebSockets.js", "ws", uwsServer],
+  ...uwsRows,
 ] as const)(
   "the SDK's WebSocket exchanges frames of all sizes with a server of %s, and reports its close code and reason",
-  async ([, scheme, start], { skip }) => {
-    if (start === uwsServer && noUws !== null) skip(noUws);
+  async ([, scheme, start]) => {
     const port = await start();
     const sizes = [1, 125, 126, 65_535, 65_536, 1_000_000, FRAME_BYTES_MAX, 3];
     const exchange = async (): Promise<void> => {
