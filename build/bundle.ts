@@ -18,8 +18,9 @@ import { purePackages, withPureConstants } from "./smaller-code.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const DIST = join(ROOT, "dist");
-const { version, dependencies } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as {
+const { version, engines, dependencies } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as {
   version: string;
+  engines: { node: string };
   dependencies: object;
 };
 const QUORATE_BUILD = JSON.stringify({ version, commit: commitOf(ROOT) });
@@ -118,7 +119,7 @@ async function bundle(entryPoints: string[], options: BuildOptions): Promise<Bun
 
 const ON_NODE: BuildOptions = {
   platform: "node",
-  target: "node20",
+  target: "node26",
   splitting: true,
   chunkNames: `${PARTS}/[name]-[hash]`,
   external: NATIVE,
@@ -188,7 +189,7 @@ const PAGE_FILES = ["index.html", "icon.svg"];
  */
 const AS_SCRIPT: BuildOptions = {
   platform: "node",
-  target: "node20",
+  target: "node26",
   format: "cjs",
   outExtension: { ".js": ".cjs" },
   // Whitespace and comments stay, because platform/stack-sources.ts needs them.
@@ -222,11 +223,12 @@ async function scripts(entryPoints: string[]): Promise<Bundles> {
 async function writePrograms(): Promise<void> {
   const compiled = async (file: string): Promise<string> =>
     (await transform(readFileSync(join(ROOT, "build", file), "utf8"), { loader: "ts" })).code;
+  const check = (await compiled("check-node.ts")).replaceAll("NODE_MAJOR_MIN", engines.node.replace(">=", ""));
   const code = await compiled("start-program.ts");
   const early = await compiled("optimize-early.ts");
   const launch = `":" /*\n${readFileSync(join(ROOT, "server/launch.sh"), "utf8")}*/;\n`;
-  writeFileSync(join(DIST, "cli/main.js"), `#!/usr/bin/env node\n${code}`, { mode: 0o755 });
-  writeFileSync(join(DIST, "server/main.js"), `#!/bin/sh\n${launch}${early}${code}`, { mode: 0o755 });
+  writeFileSync(join(DIST, "cli/main.js"), `#!/usr/bin/env node\n${check}${code}`, { mode: 0o755 });
+  writeFileSync(join(DIST, "server/main.js"), `#!/bin/sh\n${launch}${check}${early}${code}`, { mode: 0o755 });
   for (const program of PROGRAMS) chmodSync(join(DIST, program), 0o755);
 }
 

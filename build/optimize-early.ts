@@ -9,7 +9,7 @@ import { setFlagsFromString } from "node:v8";
 
 const { v8_enable_maglev: hasMaglev } = process.config.variables as { readonly v8_enable_maglev?: number };
 
-// Maglev is V8's quick optimizing compiler, which not every Node.js has. Without it, TurboFan must not wait.
+// Maglev is V8's quick optimizing compiler, which Node.js lacks on some processors. Without it, TurboFan must not wait.
 if (hasMaglev) {
   setFlagsFromString("--invocation-count-for-maglev=30");
   setFlagsFromString("--minimum-invocations-after-ic-update=5");

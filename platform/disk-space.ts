@@ -80,7 +80,7 @@ export function lacksInodes(directory: string): boolean {
 }
 
 /**
- * Older versions of Node.js do not report `f_frsize`, but `stat` of coreutils and BusyBox does. It runs once per
+ * Node.js 26.0 does not report `f_frsize`, but `stat` of coreutils and BusyBox does. It runs once per
  * directory.
  */
 function askedUnit(directory: string, otherwise: number): number {

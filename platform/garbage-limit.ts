@@ -16,13 +16,10 @@ const GROWTH_SHARE = 1 / 4;
 const INTERVAL_MS = 2_000;
 
 /**
- * The V8 of Node.js 24 has a separate limit for buffers: it starts a full collection after each 64 MiB, unless told to
- * count them with the heap.
+ * V8 prints an error for an option that it does not know, and a later version may drop those for the marking trigger
+ * and for buffers. garbage-limit.test.ts fails on a version that this excludes.
  */
-const HAS_BUFFER_LIMIT = process.versions.v8.startsWith("13.6.");
-
-/** V8 prints an error for an option that it does not know. */
-const HAS_MARKING_TRIGGER = Number.parseInt(process.versions.v8, 10) <= 13;
+const HAS_OPTIONS = Number.parseInt(process.versions.v8, 10) <= 14;
 
 let marking: "unmanaged" | "usual" | "early" = "unmanaged";
 
@@ -35,7 +32,7 @@ export function collectSoon(): void {
 }
 
 function setMarking(next: "usual" | "early"): void {
-  if (!HAS_MARKING_TRIGGER || marking === next) return;
+  if (!HAS_OPTIONS || marking === next) return;
   marking = next;
   // The percentage of the allowed growth at which marking begins; 0 leaves it to V8.
   setFlagsFromString(`--incremental-marking-hard-trigger=${next === "early" ? 5 : 0}`);
@@ -48,7 +45,7 @@ export function adaptGrowth(growthBytes: number, intervalMs: number): number {
 }
 
 export function isFullCollection(entry: PerformanceEntry): boolean {
-  // The types for Node.js 20 lack `detail`.
+  // The types lack `detail`.
   const { detail } = entry as { readonly detail?: { readonly kind?: number } };
   return detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }
@@ -84,5 +81,6 @@ function apply(growthBytes: number): void {
 /** 0 restores V8's defaults. */
 function allowGrowth(percent: number): void {
   setFlagsFromString(`--heap-growing-percent=${percent}`);
-  if (HAS_BUFFER_LIMIT) setFlagsFromString(`--${percent > 0 ? "" : "no-"}external-memory-accounted-in-global-limit`);
+  // Unless V8 counts buffers with the heap, it starts a full collection after each 64 MiB of them.
+  if (HAS_OPTIONS) setFlagsFromString(`--${percent > 0 ? "" : "no-"}external-memory-accounted-in-global-limit`);
 }

@@ -68,7 +68,7 @@ export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=327680 MALLOC_TRIM_THRESHOLD_=1
 case $(ulimit -H -n) in '' | ?????* | unlimited) ;; *) ulimit -n 65536 2>/dev/null ;; esac
 # V8 counts the buffers of requests and values as part of its heap. The heap of a replica with few keys is small, so
 # 20 MiB of large values would start a full garbage collection. With --initial-old-space-size, V8 starts none before the
-# heap and the buffers have 48 MiB. Under load, Node.js 24 would let the young generation grow to 128 MiB, and keep as
+# heap and the buffers have 48 MiB. Under load, Node.js would let the young generation grow to 64 MiB, and keep as
 # much in dead buffers. With a heap given as a percentage, replica/heap.ts assumes that default.
 case $NODE_OPTIONS in *semi[-_]space[-_]size* | *size[-_]percentage*) young= ;; *) young=--max-semi-space-size=16 ;; esac
 exec node ${heap:+--max-old-space-size=$heap} $young --initial-old-space-size=48 "$0" "$@"

@@ -1,5 +1,5 @@
 /**
- * Filters the bytes of an HTTP/2 client (RFC 9113): removes the RST_STREAM frames, and repairs the `:authority` in
+ * Filters the bytes of an HTTP/2 client (RFC 9113): repairs the `:authority` in
  * HEADERS frames. All other bytes pass unchanged. At most one frame of the default maximum size is held back.
  */
 import { repairAuthority } from "./authority.ts";
@@ -8,23 +8,14 @@ export const PREFACE_BYTES = 24;
 export const HEADER_BYTES = 9;
 const PAYLOAD_BYTES_MAX = 16_384;
 export const HEADERS = 1;
-const RST_STREAM = 3;
-const RESET_PAYLOAD_BYTES = 4;
-const STREAM_ID_MASK = 0x7fffffff;
 const PADDED = 0x08;
 const PRIORITY = 0x20;
 const PRIORITY_BYTES = 5;
 
 export class FrameFilter {
-  readonly #onReset: (streamId: number) => void;
   /** An incomplete frame header or HEADERS frame. */
   #held: Buffer = Buffer.alloc(0);
   #remainingBytes = PREFACE_BYTES;
-  #isDropped = false;
-
-  constructor(onReset: (streamId: number) => void) {
-    this.#onReset = onReset;
-  }
 
   push(chunk: Buffer): Buffer {
     const bytes = this.#held.length === 0 ? chunk : Buffer.concat([this.#held, chunk]);
@@ -35,19 +26,17 @@ export class FrameFilter {
       const step = Math.min(this.#remainingBytes, bytes.length - at);
       at += step;
       this.#remainingBytes -= step;
-      if (this.#isDropped) from = at;
       if (bytes.length - at < HEADER_BYTES) break;
       const length = bytes.readUIntBE(at, 3);
       const end = at + HEADER_BYTES + length;
       const isHeaders = bytes[at + 3] === HEADERS && length <= PAYLOAD_BYTES_MAX;
       if (isHeaders && end > bytes.length) break;
-      const isReset = bytes[at + 3] === RST_STREAM && length === RESET_PAYLOAD_BYTES;
       const repaired = isHeaders ? repairHeaders(bytes.subarray(at, end)) : null;
       this.#remainingBytes = end - at;
-      this.#isDropped = isReset || repaired !== null;
-      if (this.#isDropped) kept.push(bytes.subarray(from, at));
-      if (repaired) kept.push(repaired);
-      if (isReset) this.#onReset(bytes.readUInt32BE(at + 5) & STREAM_ID_MASK);
+      if (repaired) {
+        kept.push(bytes.subarray(from, at), repaired);
+        from = end;
+      }
     }
     this.#held = bytes.subarray(at);
     const last = bytes.subarray(from, at);

@@ -4,13 +4,7 @@
  * By default, Node.js closes a connection after 1,000 RST_STREAM frames, to defend public servers against rapid resets.
  * gRPC sends one for each cancelled call and expired deadline, and this server's clients are trusted anyway.
  */
-import {
-  constants,
-  createServer,
-  type IncomingHttpHeaders,
-  type ServerHttp2Session,
-  type ServerHttp2Stream,
-} from "node:http2";
+import { createServer, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { Clock } from "../../client/base/ports.ts";
@@ -31,8 +25,6 @@ const OPTIONS = {
   streamResetBurst: UNLIMITED,
   streamResetRate: UNLIMITED,
 };
-const [MAJOR = 0, MINOR = 0] = process.versions.node.split(".").map(Number);
-const HAS_RESET_OPTIONS = MAJOR > 22 || (MAJOR === 22 && MINOR >= 10);
 
 /** How long accepted calls may go on after GOAWAY. Watches never end, so they delay a stop by this much. */
 const GRACE_MS = 1_000;
@@ -95,33 +87,12 @@ export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: num
     session.once("close", () => clearInterval(timer));
     sessions.add(session);
   });
-  const serve = (needsFilter: boolean): void =>
-    void server.emit("connection", needsFilter ? filterFrames(socket, server) : socket);
-  if (HAS_RESET_OPTIONS) awaitFirstCall(socket, serve);
-  else serve(true);
+  awaitFirstCall(socket, (needsFilter) => void server.emit("connection", needsFilter ? filterFrames(socket) : socket));
 }
 
-/**
- * Repairs the client's `:authority`. Hides its resets from Node.js, whose limit may be fixed, and closes those streams
- * here.
- */
-function filterFrames(socket: Socket, server: ReturnType<typeof createServer>): Duplex {
-  const open = new Map<number, ServerHttp2Stream>();
-  /** Streams that were reset before the server had read their headers. */
-  const early = new Set<number>();
-  let newest = 0;
-  server.on("stream", (stream: ServerHttp2Stream) => {
-    const id = stream.id ?? 0;
-    newest = id;
-    if (early.delete(id)) return cancel(stream);
-    open.set(id, stream);
-    stream.once("close", () => open.delete(id));
-  });
-  const filter = new FrameFilter((id) => {
-    const stream = open.get(id);
-    if (stream) cancel(stream);
-    else if (id > newest) early.add(id);
-  });
+/** Repairs the client's `:authority`. */
+function filterFrames(socket: Socket): Duplex {
+  const filter = new FrameFilter();
   const filtered = new Duplex({
     read: () => void socket.resume(),
     write: (chunk: Buffer, _, done) => void socket.write(chunk, done),
@@ -138,10 +109,4 @@ function filterFrames(socket: Socket, server: ReturnType<typeof createServer>): 
   });
   socket.once("close", () => filtered.destroy());
   return filtered;
-}
-
-/** Cancels and destroys the stream. `close` alone would wait until the client has read all responses. */
-function cancel(stream: ServerHttp2Stream): void {
-  stream.close(constants.NGHTTP2_CANCEL);
-  stream.destroy();
 }

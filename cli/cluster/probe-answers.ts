@@ -148,10 +148,7 @@ async function askAll({ polls, wrong, timeoutMs, voters, missing }: Probe, comma
   let isSigned = false;
   /** By position, the members that were asked again for their bytes. True until they answer. */
   const fetches = new Map<number, boolean>();
-  let end = (): void => undefined;
-  const ended = new Promise<void>((resolve) => {
-    end = resolve;
-  });
+  const { promise: ended, resolve: end } = Promise.withResolvers<void>();
   const isAwaited = (id: number, at: number): boolean => {
     const connection = replicas.connections[at];
     if (!connection || connection.fault || missing.has(id)) return false;
@@ -193,7 +190,7 @@ async function askAll({ polls, wrong, timeoutMs, voters, missing }: Probe, comma
     connected: (at) => poll.ask(at, replier),
     disconnected: check,
     viewChanged: begin,
-    failed: end,
+    failed: () => end(),
   });
   const timer = clock.after(timeoutMs, end);
   begin();

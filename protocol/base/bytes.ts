@@ -127,23 +127,9 @@ export function writeLatin1(target: ByteBuffer, at: number, text: string): void 
   else for (let index = 0; index < length; index++) target[at + index] = text.charCodeAt(index);
 }
 
-/** The lengths that are compared natively. Below, the calls cost more than they can save. No key is longer. */
-const COMPARED_MIN = 384;
-const COMPARED_MAX = 8_192;
-let compared: readonly [Buffer, Buffer] | undefined;
-
-/**
- * The byte order of latin1 strings. Node.js 20 compares them one character at a time, which takes ten times as long as
- * copying them if they have a long common prefix.
- */
+/** The byte order of latin1 strings. */
 export function compareLatin1(a: string, b: string): number {
-  if (a.length < COMPARED_MIN || b.length < COMPARED_MIN || a.length > COMPARED_MAX || b.length > COMPARED_MAX || !node)
-    return a < b ? -1 : a > b ? 1 : 0;
-  compared ??= [node.allocUnsafeSlow(COMPARED_MAX), node.allocUnsafeSlow(COMPARED_MAX)];
-  const [first, second] = compared;
-  writeLatin1(first, 0, a);
-  writeLatin1(second, 0, b);
-  return first.compare(second, 0, b.length, 0, a.length);
+  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 /** Converts bytes or a latin1 string to hexadecimal digits. */

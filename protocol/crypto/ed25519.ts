@@ -2,8 +2,8 @@
  * Makes Ed25519 verification give the same result on every version of Node.js and in browsers (decision 045).
  *
  * All of them accept a signature (R, S) for the key A only if S*B = R + h*A, with R compared bytewise, and S is below
- * the order L of the base point B. They differ on the eight *points of small order*: Node.js 24.19 and later refuse
- * them, earlier versions and tweetnacl do not. Honest keys and signatures never contain one, and anybody can sign for
+ * the order L of the base point B. They differ on the eight *points of small order*: Node.js 26.15 refuses
+ * them, but 26.0 and tweetnacl do not. Honest keys and signatures never contain one, and anybody can sign for
  * such a key.
  */
 import nacl from "tweetnacl";

@@ -4,7 +4,7 @@
  * `createHmac`.
  */
 
-import builtin, {
+import {
   createCipheriv,
   createDecipheriv,
   createHash,
@@ -13,6 +13,7 @@ import builtin, {
   createPublicKey,
   type DecipherGCM,
   diffieHellman,
+  hash,
   hkdfSync,
   type KeyObject,
   randomBytes,
@@ -37,11 +38,6 @@ const TAG_BYTES = 16;
 
 type Curve = "Ed25519" | "X25519";
 
-/**
- * Node.js 20 reads a secret key ten times as fast from a JWK as from DER. Node.js 26 refuses a JWK without the public
- * key.
- */
-const IS_NODE_20 = process.versions.node.startsWith("20.");
 /** The PKCS #8 prefix of a raw secret key. */
 const DER: Readonly<Record<Curve, Buffer>> = {
   Ed25519: Buffer.from("302e020100300506032b657004220420", "hex"),
@@ -50,9 +46,6 @@ const DER: Readonly<Record<Curve, Buffer>> = {
 
 /** @types/node does not list this encoding. */
 const LATIN1 = "latin1" as "binary";
-/** Node.js 21 has no one-shot hash before 21.7. */
-const hash: (algorithm: string, data: Uint8Array, encoding: typeof LATIN1) => string =
-  builtin.hash ?? ((algorithm, data, encoding) => createHash(algorithm).update(data).digest(encoding));
 
 /** Holds the outer block, the inner block and the message. The inner hash then replaces the inner block. */
 const scratch = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES + SHORT_BYTES);
@@ -71,8 +64,7 @@ function publicKeyObject(crv: Curve, key: Uint8Array): KeyObject {
 
 /** @throws Error */
 function secretKeyObject(crv: Curve, key: Uint8Array): KeyObject {
-  if (!IS_NODE_20) return createPrivateKey({ key: Buffer.concat([DER[crv], key]), format: "der", type: "pkcs8" });
-  return createPrivateKey({ key: { kty: "OKP", crv, d: base64url(key), x: "" }, format: "jwk" });
+  return createPrivateKey({ key: Buffer.concat([DER[crv], key]), format: "der", type: "pkcs8" });
 }
 
 function publicKeyFrom(secret: KeyObject): Uint8Array {

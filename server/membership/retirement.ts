@@ -83,10 +83,7 @@ export function retirementWithoutState(
   view: View,
 ): { readonly retired: Promise<"retired">; heard(from: ReplicaId, message: Message): void } {
   const arrived = new Set<ReplicaId>();
-  let retire: (ending: "retired") => void = () => undefined;
-  const retired = new Promise<"retired">((resolve) => {
-    retire = resolve;
-  });
+  const { promise: retired, resolve: retire } = Promise.withResolvers<"retired">();
   const heard = (from: ReplicaId, message: Message): void => {
     if (!removal || message.type !== "STATUS" || message.view < removal.view.id || !memberOf(view, from)) return;
     if (arrived.add(from).size >= view.reachable) retire("retired");

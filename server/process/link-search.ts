@@ -21,10 +21,7 @@ export async function fetchLinks(options: {
   interrupted: Promise<null>;
 }): Promise<boolean> {
   const { openLinks, clock, views, view, upTo, interrupted } = options;
-  let arrived: (complete: true) => void = () => undefined;
-  const complete = new Promise<true>((resolve) => {
-    arrived = resolve;
-  });
+  const { promise: complete, resolve: arrived } = Promise.withResolvers<true>();
   const links = await openLinks(
     {
       onMessage: (from, message) => {

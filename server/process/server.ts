@@ -76,10 +76,10 @@ export async function startServer(
     throw new QuorateError("CONFIG_INVALID", why);
   }
   await refuseOtherService(config.dataDir, kind);
-  const failed = withResolver<unknown>();
-  const retired = withResolver<number>();
+  const failed = Promise.withResolvers<unknown>();
+  const retired = Promise.withResolvers<number>();
   // The client port opens before the routes exist.
-  const routed = withResolver<Answering>();
+  const routed = Promise.withResolvers<Answering>();
   let routes: Answering | null = null;
   const shared = await openProcessParts(config, output, failed.resolve);
   const { logger, heap, metrics, founding, connections, evidence, certificate, disk, portAlarm } = shared;
@@ -147,15 +147,6 @@ export async function startServer(
     await stop(0);
     throw error;
   }
-}
-
-/** `Promise.withResolvers` needs Node.js 22. */
-function withResolver<T>(): { promise: Promise<T>; resolve: (value: T) => void } {
-  let resolve: (value: T) => void = () => undefined;
-  const promise = new Promise<T>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve };
 }
 
 function adminOf({ adminHost, adminPort }: ListenAddresses): { host: string; port: number } {

@@ -283,8 +283,8 @@ export class Heap {
 }
 
 /**
- * The old generation's limit in bytes. V8's own limit includes the young generation (48 MiB up to Node.js 22, 192 MiB
- * later), so an option that sets the old generation is preferred.
+ * The old generation's limit in bytes. V8's own limit includes the young generation (96 MiB by default, but it has been
+ * 192), so an option that sets the old generation is preferred.
  */
 function oldGenerationMax(): number {
   const { heap_size_limit: limit } = getHeapStatistics();

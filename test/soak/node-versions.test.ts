@@ -12,7 +12,7 @@ import { compiled, Program } from "../support/programs.ts";
 
 const START_MS = 60_000;
 const { engines } = JSON.parse(readFileSync("package.json", "utf8")) as { engines: { node: string } };
-const OLDEST = `${engines.node.replace(">=", "")}.0`;
+const OLDEST = `${engines.node.replace(">=", "")}.0.0`;
 const NPM_ENV = { ...process.env, NODE_EXTRA_CA_CERTS: process.env.NPM_CA_CERTS };
 const NEWEST = execFileSync("npm", ["view", "node", "dist-tags.latest"], { encoding: "utf8", env: NPM_ENV });
 const VERSIONS = [OLDEST];
@@ -58,8 +58,7 @@ test.each(VERSIONS)("kv-server, kv, kv etcd and the SDK work on Node.js %s", { t
     "-e",
     `import "quorate/server"; import { connect } from "quorate/client"; ${USE_SDK}`,
   );
-  // Node.js 23.0 calls require() of an ES module experimental.
-  await runNode("--no-warnings", "-e", `const { connect } = require("quorate/client"); ${USE_SDK}`);
+  await runNode("-e", `const { connect } = require("quorate/client"); ${USE_SDK}`);
   await runNode(
     "-e",
     `delete globalThis.TextEncoder; const { connect } = require("./dist/client/index.cjs"); ${USE_SDK}`,

@@ -37,7 +37,7 @@ export async function bundled(program: URL): Promise<URL> {
     format: "esm",
     platform: "node",
     alias: { "jsonc-parser": "jsonc-parser/lib/esm/main.js" },
-    target: "node20",
+    target: "node26",
     external: ["classic-level", "uWebSockets.js"],
     banner: { js: REQUIRE },
     plugins: [sourceUrls],

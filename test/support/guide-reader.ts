@@ -86,7 +86,7 @@ export async function runProgram(page: string, cwd: string, printed = programOf(
     .replace('"zod"', JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve("zod")).href))
     .replace("connect({", "connect({ timeoutMs: 60_000,");
   const file = join(cwd, "example.mjs");
-  writeFileSync(file, (await transform(source, { loader: "ts", target: "node20" })).code);
+  writeFileSync(file, (await transform(source, { loader: "ts", target: "node26" })).code);
   expect(await run(pathToFileURL(file), [], { cwd }), page).toMatchObject({
     code: 0,
     stdout: promised.join(""),

@@ -36,8 +36,6 @@ const V8_OPTIONS = [
 const NOT_COUNTED = [
   "v8::internal::Compiler::CompileOptimized*",
   "v8::platform::DefaultJobWorker::Run*",
-  // Node.js 20 compiles in this task instead.
-  "*OptimizingCompileDispatcher::CompileTask::RunInternal*",
   "*Dispatcher::FinalizeFinishedJobs*",
   "*Dispatcher::InstallOptimizedFunctions*",
   "v8::internal::Heap::MarkCompact()",

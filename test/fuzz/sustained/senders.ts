@@ -85,7 +85,7 @@ async function send({ load, count, signal }: Sending, identity: Identity, wires:
       if (performance.now() - startMs > ROUND_MS / load.sessions) break;
     }
     await sleep(1);
-    // Node.js 20 runs timers for as long as one is due, so busy sessions would keep this process from all input.
+    // Node.js may run timers for as long as one is due, so busy sessions would keep this process from all input.
     await nextPass();
     // A gateway closes a connection with too many sealed requests, but answers each of them.
     if (load.window > 2 && performance.now() - heardMs > SILENCE_MS) [answered, heardMs] = [sent, performance.now()];

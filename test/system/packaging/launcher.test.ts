@@ -74,7 +74,7 @@ test("kv and kv-server reuse the compile cache from their first run, but not tha
   }
   expect(stored[1]).toEqual(stored[0]);
 
-  const otherNode = '--import=data:text/javascript,Object.defineProperty(process,"version",{value:"v20.99.0"})';
+  const otherNode = '--import=data:text/javascript,Object.defineProperty(process,"version",{value:"v26.99.0"})';
   await cluster.launchAll(() => ({}));
   const put = [
     otherNode,
@@ -89,4 +89,11 @@ test("kv and kv-server reuse the compile cache from their first run, but not tha
   ];
   expect(await new Program(process.execPath, put).exited).toMatchObject({ code: 0 });
   expect(storedAt("cli")).not.toBe(stored[0]?.[0]);
+});
+
+test.each(["cli/main", "server/main"] as const)("%s on an older Node.js says which version it needs", async (path) => {
+  const older = '--import=data:text/javascript,Object.defineProperty(process.versions,"node",{value:"24.0.0"})';
+  const program = new Program(process.execPath, [older, fileURLToPath(compiled(path)), "--version"]);
+  expect(await program.exited).toMatchObject({ code: 2 });
+  expect(program.stdout + program.stderr).toMatch(/^Quorate needs Node\.js 26 or later, but .+\n$/);
 });

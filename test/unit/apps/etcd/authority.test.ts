@@ -69,7 +69,7 @@ test.each([
   };
   const sent = bytesWith(OLD_AUTHORITY);
   for (let at = 0; at < sent.length; at++) {
-    const filter = new FrameFilter(() => undefined);
+    const filter = new FrameFilter();
     const passed = Buffer.concat([filter.push(sent.subarray(0, at)), filter.push(sent.subarray(at))]);
     expect(passed).toEqual(bytesWith(plain(REPAIRED)));
   }

@@ -1,5 +1,4 @@
 // Tier: slow-unit
-import type { JsonWebKeyInput, KeyObject } from "node:crypto";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import * as fc from "fast-check";
@@ -15,7 +14,7 @@ import {
   parseKeyFile,
   sharedMacKey,
 } from "../../../../protocol/crypto/identity.ts";
-import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { nodeCrypto, signKeyOf } from "../../../../protocol/crypto/node.ts";
 import { PIECE_BYTES, piecesOf } from "../../../../protocol/crypto/pieces.ts";
 import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
 import { serverCrypto, serverCryptoWith } from "../../../../server/ports/sodium.ts";
@@ -183,29 +182,13 @@ it.each([
   expect(slower).not.toHaveBeenCalled();
 });
 
-it("the crypto backend imports secret keys on Node.js 26, which rejects a JWK without its public key", async () => {
-  vi.stubGlobal("process", { ...process, versions: { ...process.versions, node: "26.0.0" } });
-  vi.doMock("node:crypto", async (load) => {
-    const real = await load<typeof import("node:crypto")>();
-    const createPrivateKey = (input: JsonWebKeyInput): KeyObject => {
-      if (input.format === "jwk" && input.key.x === "") throw new Error("Invalid JWK OKP key");
-      return real.createPrivateKey(input);
-    };
-    return { ...real, createPrivateKey };
-  });
-  vi.resetModules();
-  onTestFinished(() => {
-    vi.unstubAllGlobals();
-    vi.doUnmock("node:crypto");
-    vi.resetModules();
-  });
-  const { nodeCrypto: newer, signKeyOf } = await import("../../../../protocol/crypto/node.ts");
+it("node:crypto derives the same public keys, signatures and shared secrets as the portable backend", () => {
   const { signSeed, signKey, boxSecret, boxKey } = newIdentity(portableCrypto);
   const input = new Uint8Array(5);
-  expect(hex(newer.boxKeyOf(boxSecret))).toBe(hex(boxKey));
+  expect(hex(nodeCrypto.boxKeyOf(boxSecret))).toBe(hex(boxKey));
   expect(hex(signKeyOf(signSeed))).toBe(hex(signKey));
-  expect(hex(newer.signer(signSeed)(input))).toBe(hex(portableCrypto.signer(signSeed)(input)));
-  expect(hex(newer.agree(boxSecret, boxKey))).toBe(hex(portableCrypto.agree(boxSecret, boxKey)));
+  expect(hex(nodeCrypto.signer(signSeed)(input))).toBe(hex(portableCrypto.signer(signSeed)(input)));
+  expect(hex(nodeCrypto.agree(boxSecret, boxKey))).toBe(hex(portableCrypto.agree(boxSecret, boxKey)));
 });
 
 describe("Ed25519 verification", () => {
