@@ -10,9 +10,9 @@ interface Frame {
   readonly length: number;
 }
 
-/** The payload is filled with the HEADERS type byte. */
+/** In a header block, the payload's bytes are :path fields. */
 function bytesOf({ type, id, length }: Frame): Buffer {
-  const frame = Buffer.alloc(9 + length, 1);
+  const frame = Buffer.alloc(9 + length, 4);
   frame.writeUIntBE(length, 0, 3);
   frame[3] = type;
   frame.writeUInt32BE(id, 5);
