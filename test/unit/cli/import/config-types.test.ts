@@ -1,7 +1,7 @@
 // Tier: slow-unit
 /** A deployed file comes back with the same meaning. */
 import { writeFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parse as parseYaml } from "yaml";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
@@ -16,7 +16,7 @@ function stored(format: "json" | "yaml", file: string): [string, string][] {
   return types.isNeeded ? [...settings, [TYPES_NAME, exceptionsText(types.exceptions)]] : [...settings];
 }
 
-test("any object comes back from JSON, from each version of YAML, and in the SDK", () => {
+test("any object comes back from JSON, from each version of YAML, and in the SDK", async () => {
   const name = fc.constantFrom("a", "b/c", "/r", "", "1", "no", "x/", "é");
   const odd = ["", "1", "1.10", "false", "no", "null", "~", "{}", "[]", "[1, 2]", "0x1F", "2020-01-01", "a: b"];
   const { object } = fc.letrec((tie) => ({
@@ -37,7 +37,7 @@ test("any object comes back from JSON, from each version of YAML, and in the SDK
       expect(parseYaml(writeYaml(deployed, true), { version })).toEqual(file);
     expect(deployedObject(keys.map(([key, value]) => ({ key, value })))).toEqual(file);
   });
-  fc.assert(property, { numRuns: 300, seed: 1 });
+  await fc.assert(property, { numRuns: 300, seed: 1 });
 });
 
 const SPELLINGS =

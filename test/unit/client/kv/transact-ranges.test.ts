@@ -1,5 +1,5 @@
 /** `tx.range`, `tx.count` and `compare().count`, against the real key-value service. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { ConflictError, compare, json, type Kv, op, type Transaction } from "../../../../client/index.ts";
 import { TXN_COMPARED_KEYS_MAX } from "../../../../protocol/base/limits.ts";
@@ -71,7 +71,7 @@ describe("ranges in kv.transact", () => {
     const maybe = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined });
     const read = fc.record({ from: maybe(key), to: maybe(key), limit: maybe(fc.nat(4)), reverse: fc.boolean() });
     const steps = fc.array(fc.tuple(key, fc.boolean(), read), { maxLength: 6 });
-    const property = fc.asyncProperty(fc.uniqueArray(key), steps, (stored, program) =>
+    const property = fc.property(fc.uniqueArray(key), steps, (stored, program) =>
       withStore(async (root) => {
         const kv = root.namespace("in/");
         await putAll(kv, stored, "stored");
