@@ -195,7 +195,7 @@ test("the web console shows rules, owners, quotas and pending proposals, and off
     /alice · fingerprint [\da-f ]{9}…[\s\S]*Pending proposals[\s\S]*config\/fee[\s\S]*1 of 3 approvals/,
   );
   await browser.click(".proposals a");
-  await browser.shows(/config\/fee[\s\S]*Approvals[\s\S]*What is signed/);
+  await browser.shows(/Changes\s+~ "config\/fee": "2" -> "3"[\s\S]*Approvals[\s\S]*What is signed/);
   await browser.press("Rules");
   await browser.shows(/name\s+alice \([\s\S]*"names\/"\s+owned\s+yes[\s\S]*bob\s+2\.1 KiB\s+1\.0 MiB\s+1\s/);
 
