@@ -193,14 +193,14 @@ describe("source code layering", () => {
     expect(specifiers.filter((path) => !/^(?:\.|\.\.\/\.\.\/\.\.\/protocol\/\w+)\/[\w-]+\.ts$/.test(path))).toEqual([]);
   });
 
-  it("the review of proposals imports only itself, protocol/ and two files of client/base/, and neither waits nor reads a clock", () => {
+  it("the review of proposals imports only itself, protocol/, diff and two files of client/base/, and neither waits nor reads a clock", () => {
     const isOwn = (file: string): boolean => file.startsWith("admin/review/");
     const base = ["client/base/text.ts", "client/base/client-rights.ts"];
     const own = [...files].filter(([file]) => isOwn(file) || base.includes(file));
     expect(own.length).toBeGreaterThan(20);
     const reached = own.flatMap(([file, text]) => [
       ...importedFiles(file, text),
-      ...imports(text).filter((each) => !each.startsWith(".")),
+      ...imports(text).filter((each) => !each.startsWith(".") && each !== "diff"),
     ]);
     expect(reached.filter((file) => !isOwn(file) && !base.includes(file) && !file.startsWith("protocol/"))).toEqual([]);
     expect(
