@@ -16,10 +16,10 @@ import { type JointOptions, proposes, submitJoint, withJointOptions } from "../p
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { writeLines } from "../terminal/lines.ts";
 import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
 import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
-import { writeLines } from "./range.ts";
 
 interface HistoryCommandOptions extends ArgumentForm {
   readonly limit?: number;

@@ -26,10 +26,10 @@ import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { parseTtl } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
+import { writeLines } from "../terminal/lines.ts";
 import { progressOn } from "../terminal/progress.ts";
 import { counted } from "../terminal/text.ts";
 import { consistencyOption, revisionOption } from "./get.ts";
-import { writeLines } from "./range.ts";
 
 const IMPORT_TIMEOUT_MS = 15_000;
 

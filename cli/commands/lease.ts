@@ -14,9 +14,9 @@ import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { parseLease } from "../input/numbers.ts";
 import { parseTtl } from "../terminal/duration.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
+import { writeLines } from "../terminal/lines.ts";
 import { deletedRangeText } from "../terminal/result-text.ts";
 import { tableText } from "../terminal/text.ts";
-import { writeLines } from "./range.ts";
 
 export function leaseCommand(io: Io): Command {
   return new Command("lease")

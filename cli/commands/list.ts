@@ -10,10 +10,11 @@ import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
+import { writeLines } from "../terminal/lines.ts";
 import { entryJson } from "../terminal/result-text.ts";
 import { printable } from "../terminal/text.ts";
 import { consistencyOption, ownerOption, revisionOption } from "./get.ts";
-import { simpleLine, writeLines } from "./range.ts";
+import { simpleLine } from "./range.ts";
 
 interface ListOptions extends ArgumentForm {
   readonly prefix?: string;

@@ -12,6 +12,7 @@ import { limitOption } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
+import { writeLines } from "../terminal/lines.ts";
 import { progressOn } from "../terminal/progress.ts";
 import { type Columns, entryJson, entryTable, extraCells, type ShownEntry } from "../terminal/result-text.ts";
 import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
@@ -27,8 +28,6 @@ export interface RangeOptions extends RangeBounds, FromMirrors {
   readonly consistency: Consistency;
   readonly revision?: bigint;
 }
-
-const FLUSH_CHARACTERS = 64 * 1024;
 
 export function rangeCommand(io: Io): Command {
   return addMirrorOptions(new Command("range"), ["consistency", "revision", "reverse", "owner"])
@@ -127,30 +126,4 @@ async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>, columns: C
 export function simpleLine(entry: ShownEntry, columns: Columns): string {
   const start = [printable(entry.key), ...extraCells(entry, columns)].join("\t");
   return entry.value === null ? start : `${start}\t${printable(entry.value)}`;
-}
-
-/** Writes one line per entry, buffered and with backpressure. Returns the number of lines. */
-export async function writeLines<T>(
-  io: Io,
-  entries: AsyncIterable<T> | Iterable<T>,
-  line: (entry: T) => string,
-): Promise<number> {
-  let pending = "";
-  let count = 0;
-  // The reader of a pipe may write to the same terminal, and the progress line would garble its output.
-  const progress = io.stderr.isTTY && io.writesFile?.() ? progressOn(io, { label: "wrote", unit: "lines" }) : null;
-  try {
-    for await (const entry of entries) {
-      pending += `${line(entry)}\n`;
-      count += 1;
-      if (pending.length < FLUSH_CHARACTERS) continue;
-      await writeOut(io, pending);
-      pending = "";
-      progress?.update(() => ({ count, share: null }));
-    }
-  } finally {
-    progress?.end();
-  }
-  if (pending !== "") await writeOut(io, pending);
-  return count;
 }

@@ -89,7 +89,7 @@ export function* settingsOf(root: Value, types: FileTypes | null): Generator<Set
 
 function note(types: FileTypes, name: string, entry: Entry, isSection = false): void {
   const shown = (): string => quoted(name.slice(0, 100));
-  if (isTypesName(name)) throw new LineError(`kv needs the name ${shown()} for the types of settings; rename it`);
+  if (isTypesName(name)) throw new LineError(`the name ${shown()} is reserved for the types of settings; rename it`);
   if (types.names.has(name)) throw new LineError(`${shown()} appears twice; remove one, or ${UNTYPED}`);
   types.names.set(name, entry.name);
   const [unquoted, strings] = [new Set<string>(), new Set<string>()];

@@ -45,7 +45,7 @@ export async function deploy(kv: BytesKv, planned: Deploy, onWait: (why: string)
     kv.txn().do(...changes.slice(at * TXN_LIST_MAX, (at + 1) * TXN_LIST_MAX).map(operationOf)),
   );
   let { guard } = planned;
-  for (let attempt = 1, waits = 0; attempt <= ATTEMPTS_MAX && guard.version === planned.guard.version; ) {
+  for (let attempt = 1, waits = 0; attempt <= ATTEMPTS_MAX && guard.version === planned.guard.version;) {
     try {
       const transaction = kv.txn().if(...guard.conditions);
       if ((await transaction.do(...lists).commit()).succeeded) return true;

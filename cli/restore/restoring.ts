@@ -6,7 +6,6 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { isPolicyKey } from "../../protocol/governance/rules.ts";
 import { newestRevision } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import { writeLines } from "../commands/range.ts";
 import { INERT_POLICY } from "../import/arrival.ts";
 import { type ConfigFormat, UNTYPED } from "../import/config-formats.ts";
 import { typesKeyOf, typesValueOf } from "../import/config-types.ts";
@@ -14,7 +13,8 @@ import type { ArgumentForm } from "../input/keys.ts";
 import type { JointOptions } from "../proposal/joint.ts";
 import { ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, writeErr, writeOut, writeReport } from "../terminal/io.ts";
+import { writeLines } from "../terminal/lines.ts";
 import { printable } from "../terminal/text.ts";
 import { type Change, makeChanges, type Plan, planOf } from "./changes.ts";
 import { type Deploy, deploy, excessOf, jointChangeOf } from "./deploy.ts";
@@ -110,7 +110,7 @@ export async function restore(kv: BytesKv, given: Restoring): Promise<number> {
   if (whole) requireSpace(changes, space);
   const steps = whole || options.exitCode ? [] : orderedSteps(changes, space, doubtful);
   for (const { key, before = null, value } of showsValues(given) ? changes : [])
-    writeErr(io, `${differenceLines(key, before, value).join("\n")}\n`);
+    writeReport(io, "stderr", `${differenceLines(key, before, value).join("\n")}\n`);
   if (steps.length > 1) {
     note(`the changes take ${steps.length} transactions, so readers can see the states between them`);
     if (options.revision !== undefined)
