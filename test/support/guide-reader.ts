@@ -101,6 +101,6 @@ async function fileOf(cwd: string, printed: string): Promise<URL> {
     .replace('"zod"', JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve("zod")).href))
     .replace("connect({", "connect({ timeoutMs: 60_000,");
   const file = join(cwd, "example.mjs");
-  writeFileSync(file, (await transform(source, { loader: "ts", target: "node20" })).code);
+  writeFileSync(file, (await transform(source, { loader: "ts", target: "node26" })).code);
   return pathToFileURL(file);
 }

@@ -523,7 +523,7 @@ export const BUGS: readonly Mutation[] = [
     replace: 'if (key === undefined || type === "revoke") return [];',
   },
   {
-    name: "console-folds-a-long-value",
+    name: "console-folds-many-conditions",
     breaks: "authorization",
     rule: "11: the console shows the steps if its summary omits anything",
     foundBy: "test/unit/admin/screen-properties.test.ts",
@@ -710,6 +710,15 @@ export const BUGS: readonly Mutation[] = [
     file: "admin/ballots/progress.ts",
     find: "party !== whole.party",
     replace: "true",
+  },
+  {
+    name: "unpinned-lines-left-out",
+    breaks: "authorization",
+    rule: "11: a difference leaves out lines only if a comparison pins the old value",
+    foundBy: "test/unit/admin/deploy-review.test.ts",
+    file: "admin/review/joint-words.ts",
+    find: "before && pinned(range)",
+    replace: "before",
   },
   {
     name: "future-compaction-approved",
