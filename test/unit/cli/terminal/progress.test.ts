@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { importText } from "../../../../cli/commands/import.ts";
-import { writeLines } from "../../../../cli/commands/range.ts";
 import { exitText, lastLogMessage } from "../../../../cli/local/replica-process.ts";
+import { writeLines } from "../../../../cli/terminal/lines.ts";
 import { progressLine, progressOn } from "../../../../cli/terminal/progress.ts";
 import { temporaryFolder, testIo } from "../streams.ts";
 
