@@ -9,7 +9,7 @@ import { entriesWithLeases, newestRevision } from "../cluster/entries-with-lease
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { ConfigExport } from "../import/config-export.ts";
-import { CONFIG_FORMATS, type ConfigFormat, formatOfFile, NO_TYPES_OPTION } from "../import/config-formats.ts";
+import { CONFIG_FORMATS, type ConfigFormat, formatOfFile, PLAIN_KEYS_OPTION } from "../import/config-formats.ts";
 import { LeaseGuard } from "../import/config-leases.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
@@ -36,7 +36,7 @@ const IMPORT_TIMEOUT_MS = 15_000;
 interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlags {
   readonly fromEtcd?: readonly string[];
   readonly prefix?: string;
-  readonly types?: boolean;
+  readonly plainKeys?: true;
   readonly format?: ConfigFormat | undefined;
   readonly formerView?: true;
 }
@@ -92,7 +92,7 @@ export function importCommand(io: Io): Command {
         "with --format, put this before each name; with --from-etcd, copy only the keys with this prefix",
       ),
     )
-    .option(...NO_TYPES_OPTION)
+    .option(...PLAIN_KEYS_OPTION)
     .option("--etcd-cacert <file>", "CA certificate for verifying etcd (PEM; default: ETCDCTL_CACERT)")
     .option("--etcd-cert <file>", "client certificate for etcd (PEM; default: ETCDCTL_CERT)")
     .option("--etcd-key <file>", "private key for the client certificate (PEM; default: ETCDCTL_KEY)")
@@ -276,7 +276,7 @@ async function openInput(
     });
   }
   const { openConfig } = await import("../import/config-files.ts");
-  return await openConfig(io, file, { format, prefix: utf8(prefix ?? ""), types: options.types });
+  return await openConfig(io, file, { format, prefix: utf8(prefix ?? ""), plainKeys: options.plainKeys });
 }
 
 /** @throws CommandExit (usage) */

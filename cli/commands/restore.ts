@@ -7,7 +7,7 @@ import { Command, Option } from "commander";
 import type { JointChange } from "../../admin/route/joint-steps.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
-import { CONFIG_FORMATS, formatOfFile, NO_TYPES_OPTION } from "../import/config-formats.ts";
+import { CONFIG_FORMATS, formatOfFile, PLAIN_KEYS_OPTION } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
@@ -39,7 +39,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
         .choices(CONFIG_FORMATS)
         .conflicts("revision"),
     )
-    .option(...NO_TYPES_OPTION)
+    .option(...PLAIN_KEYS_OPTION)
     .option("--keep-new", "do not delete keys that did not exist then")
     .addOption(
       new Option(
@@ -112,7 +112,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
       const read = async (file: string): Promise<Earlier> => {
         if (!options.format) return await earlierFile(io, globals, { file, prefix, formerView }).catch(explain);
         const { earlierConfig } = await import("../restore/configuration.ts");
-        return await earlierConfig(io, file, { format: options.format, prefix, types: options.types });
+        return await earlierConfig(io, file, { format: options.format, prefix, plainKeys: options.plainKeys });
       };
       const saved = file === undefined ? null : await read(file);
       await withKv(globals, io, async (kv) => {

@@ -55,7 +55,7 @@ export async function openConfig(io: Io, file: string, options: ConfigOptions): 
     if (openKey && (await mayHaveValue?.(openKey))) refuse(new LineError(emptiedText(openKey)));
     const leftOut = await checkSettings?.(groupsOf(settings, options.prefix)).catch(refuse);
     for (const text of notes) note(text);
-    if (options.types !== false) await storeTypes?.(options.prefix, types);
+    if (!options.plainKeys) await storeTypes?.(options.prefix, types);
     return await use(groupsOf(settings, options.prefix, leftOut));
   };
 }
@@ -89,7 +89,7 @@ export async function readConfig(io: Io, file: string, options: ConfigOptions): 
 }
 
 /** @throws LineError */
-export function parseConfig(bytes: Uint8Array, { format, prefix, types: isTyped = true }: ConfigOptions): Config {
+export function parseConfig(bytes: Uint8Array, { format, prefix, plainKeys }: ConfigOptions): Config {
   const text = exactFileText(bytes);
   if (text === null) throw new LineError(`the file ${NOT_TEXT}`);
   if (isJsonLines(text))
@@ -101,7 +101,7 @@ export function parseConfig(bytes: Uint8Array, { format, prefix, types: isTyped 
   const types: FileTypes = { exceptions: new Map(), names: new Map(), isNeeded: false };
   let expanded = 0;
   let emptyLast: Uint8Array | null = null;
-  for (const [name, value] of settingsOf(PARSERS[format](text), isTyped ? types : null)) {
+  for (const [name, value] of settingsOf(PARSERS[format](text), plainKeys ? null : types)) {
     if (settings.has(name)) throw new LineError(`${quoted(name.slice(0, 100))} appears twice; remove one`);
     if (name === "") throw new LineError("a setting has an empty name");
     expanded += name.length + value.length;

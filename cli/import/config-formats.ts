@@ -6,15 +6,14 @@ export type ConfigFormat = (typeof CONFIG_FORMATS)[number];
 export interface ConfigOptions {
   readonly format: ConfigFormat;
   readonly prefix: Uint8Array;
-  /** False stores only the plain keys. */
-  readonly types?: boolean | undefined;
+  readonly plainKeys?: true | undefined;
 }
 
-export const NO_TYPES_OPTION = [
-  "--no-types",
+export const PLAIN_KEYS_OPTION = [
+  "--plain-keys",
   "store a configuration as plain keys, without .kv-types; its values are then exported as strings",
 ] as const;
-export const UNTYPED = "to store only plain keys, add --no-types";
+export const UNTYPED = "store the file without types, with --plain-keys";
 
 /** A file is checked as a whole, which takes many times its size in memory. */
 export const CONFIG_BYTES_MAX = 4 * 1024 * 1024;

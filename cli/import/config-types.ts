@@ -73,7 +73,7 @@ async function requireNoTypesBelow(kv: BytesKv, prefix: Uint8Array, { names }: F
     const folder = some[(await Promise.all(some.map((each) => readTypes(kv, each, {})))).findIndex(Boolean)];
     if (!folder) continue;
     const todo = "give its settings with that --prefix, or deploy everything with kv restore, without --keep-new";
-    throw usageError(`${printable(folder)} has a file of its own; nothing was changed; ${todo}; ${UNTYPED}`);
+    throw usageError(`${printable(folder)} has a file of its own; nothing was changed; ${todo}, or ${UNTYPED}`);
   }
 }
 
@@ -133,6 +133,6 @@ export async function mergeTypes(kv: BytesKv, prefix: Uint8Array, types: FileTyp
   if (!value || (present && sameBytes(value, present.value))) return;
   await kv.put(typesKeyOf(prefix), value, { ifRevision: present?.modRevision ?? 0n }).catch((error: unknown) => {
     if (!hasCode(error, "NOT_PERMITTED")) throw error;
-    throw new QuorateError(error.code, `${error.message}; ${UNTYPED}`, error.detail, error);
+    throw new QuorateError(error.code, `${error.message}; you can ${UNTYPED}`, error.detail, error);
   });
 }

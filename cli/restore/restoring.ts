@@ -33,7 +33,7 @@ export interface RestoreOptions extends ArgumentForm, Consent, JointOptions {
   readonly allowSteps?: true;
   readonly exitCode?: true;
   readonly keysOnly?: true;
-  readonly types: boolean;
+  readonly plainKeys?: true;
 }
 
 interface Restoring {
@@ -79,7 +79,7 @@ export async function restore(kv: BytesKv, given: Restoring): Promise<number> {
   if (earlier.types && options.skipForbidden && [...forbidden.keys()].some(({ key }) => sameBytes(key, typesKey)))
     throw new QuorateError(
       "NOT_PERMITTED",
-      `${printable(typesKey)} cannot be skipped; nothing was changed; ${UNTYPED}`,
+      `${printable(typesKey)} cannot be skipped; nothing was changed; you can ${UNTYPED}`,
     );
   const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;
   const plan = { ...wanted, changes, forbidden: forbidden.size };
@@ -150,7 +150,7 @@ async function planAt(kv: BytesKv, given: Restoring, revision: bigint | undefine
   const { values, types } = earlier;
   const key = typesKeyOf(prefix);
   let isOptional = false;
-  if (types && options.types) {
+  if (types && !options.plainKeys) {
     const reading = { revision: revision || undefined };
     const present = (await kv.get(key, reading))?.value;
     // Without a key of its own, one above the prefix could change what the parties have approved.

@@ -157,11 +157,11 @@ test("an invalid key of types above a prefix does not stop its export", async ()
   expect(JSON.parse((await kv("export --format json --prefix plain/")).out)).toEqual({ port: "80" });
 });
 
-test.for(["import -", "restore - --yes"])("%s --no-types stores a file whose types cannot be kept", async (store) => {
+test.for(["import -", "restore - --yes"])("%s --plain-keys stores a file whose types cannot be kept", async (store) => {
   const { kv } = newCluster();
   const [line, file] = [`${store} --format yaml --prefix a/`, 'yes: "yes"\nport: 80\n'];
-  expect(await kv(line, file)).toMatchObject({ code: 2, err: expect.stringContaining("--no-types") });
-  expect(await kv(`${line} --no-types`, file)).toMatchObject({ code: 0 });
+  expect(await kv(line, file)).toMatchObject({ code: 2, err: expect.stringContaining("--plain-keys") });
+  expect(await kv(`${line} --plain-keys`, file)).toMatchObject({ code: 0 });
   expect(JSON.parse((await kv("export --format json --prefix a/")).out)).toEqual({ yes: "yes", port: "80" });
   expect((await kv("count")).out).toBe("2\n");
 });
