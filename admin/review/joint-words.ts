@@ -17,7 +17,7 @@ import {
   SUCCESSOR_PREFIX,
   successorFault,
 } from "../../protocol/governance/rules.ts";
-import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { type KeyRange, overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
@@ -65,7 +65,10 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const others = operations.length < 2 ? "" : `, and ${counted(operations.length - 1, "more change")}`;
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";
   const ofPolicy = isHidden && ranges.some(reachesPolicy) ? ", including rules or quotas" : "";
-  const isRepeated = new Set(ranges.map(idOf)).size < ranges.length;
+  const cleared = operations.filter(({ type }) => type === "deleteRange").map(rangeOf);
+  const isRepeated =
+    new Set(ranges.map(idOf)).size < ranges.length ||
+    operations.some((each) => each.type === "put" && cleared.some((range) => overlaps(range, rangeOf(each))));
   const pinned = pinnedBy(conditions, context.present);
   const changes =
     context.reviews && !context.isDone ? operations.map((operation) => changeOf(context, operation, pinned)) : null;

@@ -232,9 +232,8 @@ function judgeGuard(condition: Comparison, present: Present | null | undefined):
   const found = present?.of(range);
   const isUnread = !found || found.more;
   if (highest <= 0) {
-    if (!isOneKey(range)) return "sound";
     if (isUnread) return "unchecked";
-    if (found.modRevision === 0) return "sound";
+    if (!isOneKey(range) || found.modRevision === 0) return "sound";
     // The proposal can wait for the key's deletion and undo it, unless the replicas count the key as absent.
     const isExempt = target === "modRevision" && relation === "=" && (present?.state.level ?? 0) >= SINCE.unvetoedRules;
     return isExempt && found.changingKeys === undefined && isInertPolicyKey(range, found) ? "sound" : "weak";

@@ -96,7 +96,8 @@ function conditionLines(fields: readonly Field[]): string[] {
   const conditions = [...new Set(fields.flatMap(({ label, value }) => (label === "only if" ? value : [])))];
   const isUsual = (condition: string): boolean => {
     const key = condition.replace(/: modRevision = \d+$/, "");
-    return written.has(key) && conditions.every((other) => other === condition || !other.startsWith(`${key}: `));
+    const mayCover = (other: string): boolean => other.startsWith(`${key}: `) || !other.startsWith('"');
+    return written.has(key) && conditions.every((other) => other === condition || !mayCover(other));
   };
   return conditions.filter((condition) => !isUsual(condition)).map((condition) => `only if ${condition}`);
 }

@@ -92,8 +92,9 @@ export async function typesValueOf(kv: BytesKv, file: Typing, reading: Reading =
   if (merges) await requireNoTypesBelow(kv, prefix, types);
   const above = present ? null : await readTypesAbove(kv, prefix, reading);
   // Under another file's key, a string could pass for a number.
-  const hasLookalikes = [...types.exceptions.values()].some(({ string }) => string);
-  if (!types.isNeeded && !present && !(above && hasLookalikes)) return null;
+  const isMisread = (name: string): boolean =>
+    above !== null && (types.exceptions.get(name)?.string ?? above.exceptions.has(above.path + name));
+  if (!types.isNeeded && !present && !types.names.keys().some(isMisread)) return null;
   if (!merges) return utf8(exceptionsText(types.exceptions));
 
   const earlier: Exceptions = present
@@ -107,8 +108,8 @@ export async function typesValueOf(kv: BytesKv, file: Typing, reading: Reading =
     ([name, { string }]) => types.isNeeded || !present || (string ? before.hasTypes(name) : earlier.get(name)?.section),
   );
   const exceptions = new Map([...[...earlier].filter(([name]) => !types.names.has(name)), ...own]);
-  const typesMore = !present || own.some(([name, { section }]) => section && !earlier.get(name)?.section);
-  if (typesMore) {
+  const isMoved = (name: string): boolean => earlier.get(name)?.section !== exceptions.get(name)?.section;
+  if (!present || types.names.keys().some(isMoved)) {
     const after = typedBy(exceptions);
     for await (const { key, value, lease } of entriesWithLeases(kv, { prefix, ...reading })) {
       const [name, text] = [textOf(key.subarray(prefix.length)), textOf(value)];

@@ -3,7 +3,7 @@
  *
  * A run of neighbouring permanent keys, with those that the deploy creates, is guarded by its number of keys, which
  * notices a deletion, and by its newest revision, which notices every write. Between the runs lie loose keys: those
- * with a lease and, if the deploy deletes nothing, all that the file lacks.
+ * with a lease and, with `only`, all others.
  */
 import type { Condition } from "../../client/commands/txn-types.ts";
 import { compare } from "../../client/kv/operations.ts";
@@ -16,7 +16,7 @@ import type { Change } from "./changes.ts";
 export interface Guarded {
   readonly prefix: Uint8Array;
   readonly changes: readonly Change[];
-  /** The file's keys, as latin1, if others do not matter. */
+  /** The keys that matter, as latin1, if others do not. */
   readonly only?: ReadonlySet<string> | undefined;
   /** A proposal cannot try again, so it must survive the expiry of leased keys. */
   readonly isProposed?: boolean | undefined;
@@ -53,13 +53,14 @@ export async function readGuard(kv: BytesKv, guarded: Guarded, revision?: bigint
     previous = key;
     return run;
   };
-  const created = changes.flatMap(({ key, present }) => (present ? [] : [latin1(key)])).reverse();
-  const wanted = new Set(created);
+  // The plan relies on each of these, also while it is absent.
+  const wanted = only ?? new Set(changes.flatMap(({ key, present }) => (present ? [] : [latin1(key)])));
+  const created = [...wanted].sort().reverse();
   // Revision 0 is the empty store, which cannot be read.
   for await (const entry of revision === 0n ? [] : entriesWithLeases(kv, { prefix, revision })) {
     const key = latin1(entry.key);
     while (created.length > 0 && (created.at(-1) as string) <= key) runOf(created.pop() as string, false);
-    const run = runOf(key, !wanted.has(key) && (entry.lease !== undefined || only?.has(key) === false));
+    const run = runOf(key, !wanted.has(key) && (entry.lease !== undefined || only !== undefined));
     run.keys++;
     if (entry.modRevision > run.newest) run.newest = entry.modRevision;
   }

@@ -71,7 +71,7 @@ export async function restore(kv: BytesKv, given: Restoring): Promise<number> {
   const note = (text: string): void => writeErr(io, `kv: ${text}\n`);
   const typesKey = typesKeyOf(prefix);
   const revision = await newestRevision(kv, { prefix });
-  const only = earlier.types && keepsNew(options) ? new Set(earlier.values.keys()).add(latin1(typesKey)) : undefined;
+  const named = earlier.types && keepsNew(options) ? new Set(earlier.values.keys()).add(latin1(typesKey)) : undefined;
   const wanted = await planAt(kv, given, revision);
   const standing = options.propose || options.exitCode ? UNJUDGED : await standingOf(kv, wanted.changes);
   const { doubtful, space, party, isOwned } = standing;
@@ -86,6 +86,8 @@ export async function restore(kv: BytesKv, given: Restoring): Promise<number> {
   judgeSource(earlier, plan, options);
   const warnings = earlier.lack === null ? [] : [earlier.lack];
   const isWhole = changes.length > 0 && !options.exitCode && (options.propose || earlier.types);
+  // New types were chosen so that all other keys keep their meaning.
+  const only = changes.some(({ key }) => sameBytes(key, typesKey)) ? undefined : named;
   const guarded = { prefix, changes, only, isProposed: options.propose };
   const whole = isWhole ? atomic({ ...guarded, guard: await readGuard(kv, guarded, revision) }, options) : null;
   const joint = whole && options.propose ? jointChangeOf(whole) : null;

@@ -177,3 +177,17 @@ test("comparisons that only resemble a guard read differently", () => {
   ].map((conditions) => JSON.stringify(reviewed([deployed(conditions).step]).steps[0]?.fields));
   expect(new Set(texts).size).toBe(texts.length);
 });
+
+test("a guard of an empty range that the review has not read is reported as unchecked", async () => {
+  const { review } = deployed([APP.count("=", 0), APP.modRevision("<", 1n)]);
+  const alter = (present: Present): Present => ({
+    ...present,
+    of: (range) => (range.from === "app/" ? undefined : present.of(range)),
+  });
+  expect(textOf(await review({ alter }))).toContain('this review has not read all keys under "app/"');
+});
+
+test("a put into a range that the same write deletes is refused before any approval", () => {
+  const step = jointStep({ type: "write", do: [op.deleteRange({ prefix: "app/" }), op.put("app/a", "1")] });
+  expect(reviewLines(reviewed([step])).join("\n")).toContain("it changes a key twice");
+});

@@ -165,3 +165,10 @@ test.for(["import -", "restore - --yes"])("%s --plain-keys stores a file whose t
   expect(JSON.parse((await kv("export --format json --prefix a/")).out)).toEqual({ yes: "yes", port: "80" });
   expect((await kv("count")).out).toBe("2\n");
 });
+
+test("a part that is deployed by itself does not inherit the spellings of the file above", async () => {
+  const { kv } = newCluster();
+  await kv("restore - --format yaml --prefix q/ --yes", "db: {mode: 0x10, port: 1}\n");
+  await kv("restore - --format yaml --prefix q/db/ --yes", 'mode: "0x10"\n');
+  expect(JSON.parse((await kv("export --format json --prefix q/db/")).out)).toEqual({ mode: "0x10" });
+});

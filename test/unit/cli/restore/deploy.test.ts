@@ -74,9 +74,12 @@ test("the guard of a proposal survives the end of a leased key, but no write", a
 });
 
 test("a deploy that deletes nothing guards only the keys of its file", async () => {
-  const { kv, holds } = await planned({ only: new Set(["app/b", "app/d", "app/n"]) });
+  const { kv, holds } = await planned({ only: new Set(["app/b", "app/d", "app/n", "app/u"]) });
   await kv.put("app/v", X);
   expect(await holds()).toBe(true);
+  await kv.put("app/u", X);
+  expect(await holds()).toBe(false);
+  await kv.delete("app/u");
   await kv.put("app/d", X);
   expect(await holds()).toBe(false);
 });
