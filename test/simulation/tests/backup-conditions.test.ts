@@ -187,8 +187,9 @@ describe("a download", () => {
 
   it("waits for chunks and log that begin to arrive after 9 s", async () => {
     const { world, kv, save } = await written();
+    // With pauses longer than a round of offers, the cluster would seem at rest, and the backup would need no log.
     void (async () => {
-      for (let left = 200; left > 0; left--) await kv.put("steady", "v").then(() => world.scheduler.sleep(50_000));
+      for (let left = 1_000; left > 0; left--) await kv.put("steady", "v").then(() => world.scheduler.sleep(10_000));
     })();
     const { summary, troubles } = await save({
       staggered: true,
