@@ -1,13 +1,9 @@
 /**
  * The HTTP/1.1 server. As in etcd, a connection may be idle for any time, and any of its requests may open a WebSocket.
  */
-import { createServer, type IncomingMessage, type Server } from "node:http";
+import { createServer, type Server } from "node:http";
+import { shouldUpgradeCallback } from "../../platform/websocket-upgrade.ts";
 import type { JsonServer } from "./json.ts";
-
-/** Other upgrades, as from `curl --http2`, get a plain response. */
-function shouldUpgradeCallback({ headers }: IncomingMessage): boolean {
-  return headers.upgrade?.toLowerCase() === "websocket";
-}
 
 /** It does not listen, but serves the sockets that are emitted as its `connection`. */
 export function http1Server(json: Pick<JsonServer, "request" | "upgrade">): Server {

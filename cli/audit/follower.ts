@@ -282,6 +282,8 @@ export class Follower {
     const lostFrom = archive.begun ? archive.last.instance + 1 : null;
     const { instance } = await archive.addSnapshot(async (path) => {
       const summary = await cluster.saveSnapshot(path);
+      // The save follows newer views by itself, and the archive must not end beyond its own.
+      await this.#takeViews();
       if (lostFrom === null || summary.instance >= lostFrom) return summary;
       throw new QuorateError("QUORUM_UNAVAILABLE", "the replicas offer no snapshot that is newer than the archive");
     });

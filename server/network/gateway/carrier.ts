@@ -32,6 +32,7 @@ export interface CarrierEncryption {
 export interface Receiver {
   /** True after the carrier's `end`, or after `gone`. */
   readonly closed: boolean;
+  readonly authenticated: boolean;
   /** `bytes` is valid only during the call. */
   received(bytes: Uint8Array, isBinary: boolean): void;
   /** The connection was lost, or the server closed it for a `fault`: a message that is too large, or bad framing. */
@@ -43,6 +44,8 @@ export interface CarrierLimits {
   readonly frameBytesMax: number;
   /** Maximum unread bytes per connection. */
   readonly queueBytesMax: number;
+  /** Maximum unread bytes across all connections, and likewise those of unfinished uploads, and of messages. */
+  readonly queuesBytesMax: number;
   readonly handshakeMs: number;
   readonly idleMs: number;
 }

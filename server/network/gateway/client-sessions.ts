@@ -43,8 +43,6 @@ export interface GatewayLimits extends CarrierLimits {
   readonly connectionsMax: number;
   readonly connectionsPerClientMax: number;
   readonly strangersMax: number;
-  /** Maximum unread bytes across all connections, and likewise the bytes of unfinished uploads. */
-  readonly queuesBytesMax: number;
 }
 
 export const GATEWAY_LIMITS: GatewayLimits = {

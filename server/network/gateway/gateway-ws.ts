@@ -1,15 +1,17 @@
 /**
- * A WebSocket server (carrier.ts) on ws and node:http, for machines without a binary of uWebSockets.js and for ports
- * with TLS.
+ * A WebSocket server (carrier.ts) on ws and node:http. It bounds what the sessions cannot see: unfinished messages,
+ * fragments, pings and pongs, and whatever arrives after a connection's end.
  */
 import { createServer, type IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { type WebSocket, WebSocketServer } from "ws";
+import { shouldUpgradeCallback } from "../../../platform/websocket-upgrade.ts";
 import { listening } from "../base/listening.ts";
-import type { Carrier, GatewayServer, GatewayServerOptions } from "./carrier.ts";
+import type { Carrier, GatewayServer, GatewayServerOptions, Receiver } from "./carrier.ts";
 import type { Pem } from "./certificate.ts";
 import { LingerBudget } from "./linger-budget.ts";
 import { acceptTls } from "./tls-detection.ts";
+import { STRANGERS_UNFINISHED_BYTES_MAX, UnfinishedMessages } from "./unfinished-messages.ts";
 
 const SEND = { binary: true, compress: false, fin: true } as const;
 /** How long clients have to read the close frame before their connections are cut. */
@@ -23,6 +25,15 @@ const JOINED_BYTES_MAX = 16 * 1024;
 const FINAL_BINARY = 0x82;
 const SHORT_BYTES_MAX = 125;
 const HEADER_BYTES_MAX = 4;
+/** Browsers send fragments of 128 KiB. Each takes heap, even if it has one byte. */
+const FRAGMENTS_MAX = 64;
+/** The heap that `ws` needs to keep the bytes of one read. */
+const READ_BYTES = 512;
+/** Pings and pongs between two checks for idle connections. */
+const CONTROL_FRAMES_MAX = 64;
+
+/** With the shortest header and its mask. */
+const wireBytes = ({ length }: Buffer): number => length + (length <= SHORT_BYTES_MAX ? 6 : length <= 0xffff ? 8 : 14);
 
 /**
  * Joins frames with their WebSocket headers. `ws` would write each header separately, which adds a tenth to the cost of
@@ -48,6 +59,7 @@ class WsCarrier implements Carrier {
   /** The socket's byte count at the last check, and the number of consecutive checks without new bytes. */
   readBytes = 0;
   silentChecks = 0;
+  controlFrames = 0;
   readonly stream: Socket;
   readonly socket: WebSocket;
   readonly #queueBytesMax: number;
@@ -109,9 +121,56 @@ class WsCarrier implements Carrier {
 
   end(code: number, reason: string): void {
     this.#write();
-    if (this.#linger.admit(this.queuedBytes)) this.socket.close(code, reason);
-    else this.socket.terminate();
+    if (this.#linger.admit(this.queuedBytes)) {
+      this.socket.close(code, reason);
+      // `ws` would parse all that arrives until the client closes too. A reset could lose the close frame.
+      this.stream.removeAllListeners("data").resume().end();
+    } else this.socket.terminate();
   }
+}
+
+type Cut = (fault: string) => void;
+
+/** Passes a connection's messages to its session, and charges what is not a whole message. */
+function receive(
+  carrier: WsCarrier,
+  session: Receiver,
+  budgets: Record<"strangers" | "clients", UnfinishedMessages<Cut>>,
+): void {
+  const { socket, stream } = carrier;
+  let budget: UnfinishedMessages<Cut> | null = null;
+  let [unfinished, reads, lastRead] = [0, 0, 0];
+  const release = (): void => {
+    budget?.release(cut);
+    budget = null;
+  };
+  const cut: Cut = (fault) => {
+    session.gone(fault);
+    socket.terminate();
+  };
+  const control = (data: Buffer): void => {
+    unfinished -= wireBytes(data);
+    if (++carrier.controlFrames > CONTROL_FRAMES_MAX) cut("FLOOD");
+  };
+  stream.prependListener("data", ({ length }: Buffer) => {
+    lastRead = length;
+    unfinished += length;
+  });
+  socket.on("ping", control).on("pong", control).on("close", release);
+  socket.on("message", (data: Buffer, isBinary: boolean) => {
+    // Fragments have further headers, but the next message can have begun only in this read.
+    unfinished = Math.min(unfinished - wireBytes(data), lastRead);
+    reads = 0;
+    release();
+    session.received(data, isBinary);
+  });
+  stream.on("data", () => {
+    if (unfinished <= 0) return release();
+    const due = session.authenticated ? budgets.clients : budgets.strangers;
+    if (due !== budget) release();
+    budget = due;
+    due.hold(cut, unfinished + ++reads * READ_BYTES);
+  });
 }
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
@@ -125,7 +184,13 @@ export async function openWsGateway(
   const { limits } = sessions;
   const carriers = new Set<WsCarrier>();
   const linger = new LingerBudget();
+  const evict = (cut: Cut): void => cut("TOO_SLOW");
+  const budgets = {
+    strangers: new UnfinishedMessages(STRANGERS_UNFINISHED_BYTES_MAX, evict),
+    clients: new UnfinishedMessages(limits.queuesBytesMax, evict),
+  };
   const server = createServer({
+    shouldUpgradeCallback,
     headersTimeout: limits.handshakeMs,
     requestTimeout: limits.handshakeMs,
     connectionsCheckingInterval: Math.ceil(limits.handshakeMs / 10),
@@ -138,6 +203,7 @@ export async function openWsGateway(
   const webSockets = new WebSocketServer({
     noServer: true,
     maxPayload: limits.frameBytesMax,
+    maxFragments: FRAGMENTS_MAX,
     perMessageDeflate: false,
     clientTracking: false,
     skipUTF8Validation: true,
@@ -146,7 +212,7 @@ export async function openWsGateway(
     const carrier = new WsCarrier(socket, { stream: request.socket, queueBytesMax: limits.queueBytesMax, linger });
     carriers.add(carrier);
     const session = sessions.open(carrier);
-    socket.on("message", (data: Buffer, isBinary: boolean) => session.received(data, isBinary));
+    receive(carrier, session, budgets);
     socket.on("error", (error: Error & { code?: string }) => session.gone(faultOf(error.code)));
     socket.on("close", () => {
       carriers.delete(carrier);
@@ -186,6 +252,7 @@ function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
     const { bytesRead } = carrier.stream;
     carrier.silentChecks = bytesRead === carrier.readBytes ? carrier.silentChecks + 1 : 0;
     carrier.readBytes = bytesRead;
+    carrier.controlFrames = 0;
     if (carrier.silentChecks === IDLE_CHECKS / 2) carrier.socket.ping();
     else if (carrier.silentChecks >= IDLE_CHECKS) carrier.socket.terminate();
   }

@@ -33,6 +33,10 @@ class Connection implements Receiver {
     this.carrier = carrier;
   }
 
+  get authenticated(): boolean {
+    return this.cipher !== null;
+  }
+
   received(bytes: Uint8Array, isBinary: boolean): void {
     if (this.closed || this.#faulty) return;
     if (!isBinary) this.#refuse(EVENT.text);

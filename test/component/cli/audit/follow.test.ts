@@ -185,6 +185,15 @@ describe("kv audit follow", () => {
     expect(log.out.trim().split("\n")).toHaveLength(3);
   });
 
+  it("accuses nobody if the view changes while it saves a snapshot", async () => {
+    const audited = await Audited.create();
+    audited.logFirst = 3;
+    audited.whileSaving = (history) => puts(history.rotate(0), 2);
+    await audited.once(puts(audited.history, 4));
+    await audited.once(puts(audited.history, 1));
+    expect(await audited.check()).toMatchObject({ code: 0, changes: 1, view: 1 });
+  });
+
   it("starts a new archive from a snapshot, without a gap, if the members have truncated their logs", async () => {
     const audited = await Audited.create();
     audited.logFirst = 3;

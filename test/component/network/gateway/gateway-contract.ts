@@ -661,6 +661,62 @@ export function gatewayContract(
       socket.terminate();
     });
 
+    if (implementation === "ws") {
+      /** Half of a message of 1 MiB. */
+      const begin = (client: Client): void => client.socket.send(Buffer.alloc(512 * 1024), { fin: false });
+      const firstFault = async (): Promise<string | undefined> => {
+        await until(() => server.faults.length > 0, "a fault");
+        return server.codes()[0];
+      };
+
+      test("bounds the unfinished messages of strangers apart from those of clients", async () => {
+        await openWith({ handshakeMs: 600_000 });
+        await login(1);
+        for (let count = 0; count < 17; count++) {
+          const stranger = new Client(gateway.port, "/", null, ca);
+          clients.push(stranger);
+          await stranger.hello();
+          begin(stranger);
+        }
+        expect(await firstFault()).toBe("TOO_SLOW");
+        expect(server.closed).toEqual([]);
+      });
+
+      test("cuts the oldest unfinished message of clients that hold too much, but counts no finished one", async () => {
+        await openWith({ queuesBytesMax: 1024 * 1024 });
+        const busy = await login(1);
+        for (let count = 0; count < 8; count++) busy.socket.send(request("x".repeat(500_000)));
+        await until(() => server.requests.length === 8, "the requests");
+        for (const session of [2, 3]) {
+          const client = await login(session);
+          (client.socket as unknown as { _socket: Socket })._socket.write(
+            Buffer.concat([Buffer.from("82ff00000000001000000000", "hex"), Buffer.alloc(600_000)]),
+          );
+        }
+        expect(await firstFault()).toBe("TOO_SLOW");
+        await until(() => server.closed.length === 1, "closed");
+        expect(gateway.connectionOf(aliceId, 1)).toBeDefined();
+      });
+
+      test.each<[string, (socket: WebSocket) => void, string]>([
+        ["pongs", (socket) => socket.pong(), "FLOOD"],
+        ["pings", (socket) => socket.ping(), "FLOOD"],
+        ["fragments", (socket) => socket.send("", { fin: false, binary: true }), "WEBSOCKET_PROTOCOL"],
+      ])("cuts a connection that floods it with %s", async (_, send, fault) => {
+        const stranger = new Client(gateway.port, "/", null, ca);
+        clients.push(stranger);
+        await stranger.hello();
+        for (let count = 0; count < 200; count++) send(stranger.socket);
+        expect(await firstFault()).toBe(fault);
+      });
+
+      test("does not upgrade a request with a body, whose socket Node.js would wrap", async () => {
+        const url = `${ca === null ? "ws" : "wss"}://127.0.0.1:${gateway.port}`;
+        const socket = new WebSocket(url, { headers: { "Content-Length": "1" }, ...(ca === null ? {} : { ca }) });
+        await expect(once(socket, "open")).rejects.toThrow("426");
+      });
+    }
+
     // uWebSockets.js has a fixed timeout for HTTP requests (limits.md).
     if (implementation === "ws" && ca === null) {
       test.each([

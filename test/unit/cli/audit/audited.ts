@@ -68,6 +68,8 @@ export class Audited {
   logFirst = 1;
   /** The instance of a snapshot, if it is not the newest. */
   snapshotAt: number | undefined;
+  /** What the cluster does while a snapshot is saved. */
+  whileSaving: ((history: History) => History) | undefined;
   fileBytes: number | undefined;
   readonly members = new Map<number, Behaviour>();
   readonly events: FollowEvent[] = [];
@@ -166,6 +168,10 @@ export class Audited {
         })),
       history: ({ id }, { from }) => told(id, ({ send }) => (send ? send(from) : segment(this.history, from))),
       saveSnapshot: async (file) => {
+        if (this.whileSaving) {
+          this.history = this.whileSaving(this.history);
+          chain = this.history.chain;
+        }
         const last = this.snapshotAt ?? this.history.last;
         await this.history.writeSnapshot(file, { roots: { 0: last, 1: last }, checkpoint: last });
         const { summary, state } = await verifySnapshot({
