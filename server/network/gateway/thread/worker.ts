@@ -1,5 +1,6 @@
 /** The entry point of the gateway's thread (server.ts). */
 import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
+import { useSmallPool } from "../../../../platform/buffer-pool.ts";
 import { assert, assertNever, QuorateError } from "../../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import type { GatewayServer } from "../carrier.ts";
@@ -11,6 +12,7 @@ import type { FromThread, ThreadData, ToThread } from "./records.ts";
 import { Relay } from "./relay.ts";
 
 assert(parentPort, "this file runs as a worker thread");
+useSmallPool();
 const port = parentPort;
 const { listen, setting, socketsMax, implementation, limits, tls, loop, ended } = workerData as ThreadData;
 const post = (message: FromThread, moved: ArrayBuffer[] = []): void => port.postMessage(message, moved);
