@@ -299,6 +299,10 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     this.#isAsking = true;
     let source: WatchSource | undefined;
     const forget = onAbort(this.#ended.signal, () => source?.end(this.error));
+    // Without a newer revision, nothing is reported, and this probe would block all later ones.
+    const timer = this.#commands.clock.after(20 * ASK_AFTER_MS, () =>
+      source?.end(new QuorateError("TIMEOUT", "there is no newer revision")),
+    );
     try {
       source = this.#watch({ stamps: false, keysOnly: true });
       const { upTo, changes } = await source.next();
@@ -307,6 +311,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     } catch {
       // The cache's own watch reports errors.
     } finally {
+      timer.cancel();
       forget();
       source?.close();
       this.#isAsking = false;

@@ -16,8 +16,8 @@ export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
    */
   readonly initial?: boolean | undefined;
   /**
-   * The first revision whose changes are delivered, for resuming an earlier watch. By default the watch starts when
-   * iteration begins.
+   * The first revision whose changes are delivered, for resuming an earlier watch. By default the watch starts at
+   * its call.
    */
   readonly fromRevision?: bigint | undefined;
   /** Return writes of keys. True by default. */

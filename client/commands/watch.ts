@@ -87,6 +87,9 @@ export async function* watch<T, O extends WatchOptions>(
         const entries = options.previous ? await entriesBefore(commands, some, { deleted, stamps, signal }) : [];
         for (const [index, change] of some.entries()) {
           if (signal?.aborted) throw aborted(signal);
+          // The revision before is complete, even if this change turns out to be invalid.
+          const last = changes[at + index - 1]?.revision ?? change.revision;
+          if (endsRevisions && last < change.revision) yield told(progressAt(last));
           const entry = entries[index];
           // The key was created and deleted in one transaction, and this watch skips puts.
           if (entry === null && change.version === 0) continue;

@@ -113,7 +113,7 @@ export class ReadSet {
 
   async #count(range: KeyRange): Promise<number> {
     let count = 0;
-    for (let rest = wireRangeOf(range); ; ) {
+    for (let rest = wireRangeOf(range); ;) {
       const counted = await this.#find((revision) => ({ type: "count", revision, ...rest }), countedOf);
       count += counted?.count ?? 0;
       if (!counted?.next) break;

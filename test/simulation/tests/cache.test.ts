@@ -111,6 +111,8 @@ test("cache.waitFor resolves promptly for a revision that changed only keys outs
       expect(cache.revision).toBe(revision);
     }
     await expect(cache.waitFor(99n, { timeoutMs: 500 })).rejects.toMatchObject({ code: "TIMEOUT" });
+    // That wait has left a question to which there was no answer.
+    await cache.waitFor((await kv.put("elsewhere", "4")).revision, { timeoutMs: 4_000 });
   });
 });
 

@@ -111,6 +111,14 @@ test("a watch reports what was written between its call and its loop", () =>
     await Promise.all([changes.return(), revisions.return()]);
   }));
 
+test("watchRevisions delivers the revision before an invalid value", () =>
+  play(async (kv) => {
+    for (const value of ["1", "2", "{"]) await kv.put("key", value);
+    const revisions = kv.withCodec(json()).watchRevisions({ fromRevision: 1n });
+    for (const revision of [1n, 2n]) expect((await revisions.next()).value).toMatchObject({ revision });
+    await expect(revisions.next()).rejects.toMatchObject({ code: "DECODE_FAILED" });
+  }));
+
 test("a commit says that it was executed if the codec rejects one of its results", () =>
   play(async (kv) => {
     await kv.put("a", "not JSON");
