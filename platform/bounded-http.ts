@@ -45,9 +45,11 @@ function boundRequests(bounds: HttpBounds, respond: Respond): RequestListener {
   const countPipelined = boundPipelined(bounds.sharedPipelinedMax ?? 0);
   const chunksSinceResponse = new WeakMap<Socket, number>();
 
-  // Every chunk costs a callback, also if its body is too large to be kept.
-  const countChunk = (socket: Socket): void => {
-    const chunks = (chunksSinceResponse.get(socket) ?? 0) + 1;
+  // Every chunk costs time, also if its body is too large to be kept. Node.js may join those of the chunked encoding,
+  // so there each byte counts as one.
+  const countChunks = ({ socket, headers }: IncomingMessage, data: Uint8Array): void => {
+    const added = headers["transfer-encoding"] === undefined ? 1 : data.length;
+    const chunks = (chunksSinceResponse.get(socket) ?? 0) + added;
     chunksSinceResponse.set(socket, chunks);
     if (chunks > bounds.bodyBytesMax + EXTRA_CHUNKS_MAX) socket.destroy();
   };
@@ -68,7 +70,7 @@ function boundRequests(bounds: HttpBounds, respond: Respond): RequestListener {
     countPipelined(socket, response);
   };
   return (request, response) => {
-    request.on("data", () => countChunk(request.socket));
+    request.on("data", (data: Uint8Array) => countChunks(request, data));
     readBody(request, bounds.bodyBytesMax, (body) => enqueue(request, response, body));
   };
 }
