@@ -15,11 +15,15 @@ async function fullCollections(work: string): Promise<number> {
       count += list.getEntries().filter(isFullCollection).length;
     }).observe({ entryTypes: ["gc"] });
     collectLessOften();
+    // The allowance applies from the first full collection on.
+    gc();
+    while (count === 0) await pass();
+    count = 0;
     const kept = [];
     ${work}
     await pass();
     console.log(count);`;
-  const options = ["--max-old-space-size=1024", "--max-semi-space-size=16", "--initial-old-space-size=48"];
+  const options = ["--expose-gc", "--max-old-space-size=1024", "--max-semi-space-size=16"];
   const program = new Program(process.execPath, [...options, "--input-type=module", "-e", source]);
   expect(await program.exited).toMatchObject({ code: 0 });
   // V8 complains here about an option that it does not know.

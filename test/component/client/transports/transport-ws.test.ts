@@ -91,7 +91,9 @@ async function uwsServer(): Promise<number> {
     maxPayloadLength: FRAME_BYTES_MAX,
     maxBackpressure: 0,
     open: (socket) => void socket.send(GREETING, true),
-    message: (socket, data) => void (data.byteLength > 0 ? socket.send(data, true) : socket.end(4403, "schön")),
+    // This version of the library would send such a string as Latin-1.
+    message: (socket, data) =>
+      void (data.byteLength > 0 ? socket.send(data, true) : socket.end(4403, Buffer.from("schön"))),
   });
   cleanups.push(() => app.close());
   return new Promise((resolve) => app.listen("127.0.0.1", 0, (socket) => resolve(uws.us_socket_local_port(socket))));
