@@ -1,5 +1,5 @@
 /** `connectMirror` with the portable cryptography, so the same code runs in Node and in browsers. */
-import { portableCrypto } from "../../protocol/crypto/portable.ts";
+import { verifyingCrypto } from "../../protocol/crypto/portable.ts";
 import { Mirror } from "./mirror.ts";
 import type { MirrorOptions } from "./mirror-types.ts";
 import { trustOf } from "./trust.ts";
@@ -16,5 +16,5 @@ import { trustOf } from "./trust.ts";
  */
 export async function connectMirror<T = string>(options: MirrorOptions<T>): Promise<Mirror<T>> {
   const { cluster, views, ...rest } = options;
-  return new Mirror(trustOf(portableCrypto, { cluster, views }), rest);
+  return new Mirror(trustOf(verifyingCrypto, { cluster, views }), rest);
 }

@@ -2,7 +2,7 @@
 import { isBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { VerifyingCrypto } from "../../protocol/crypto/contract.ts";
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import { decodeChain, ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Trust } from "../../protocol/proofs/verify.ts";
@@ -25,7 +25,7 @@ export interface VerifyReceiptOptions extends VerifyOptions {
 }
 
 /** @throws QuorateError CONFIG_INVALID */
-export function trustOf(crypto: Crypto, { cluster, views, ...others }: VerifyOptions): Trust {
+export function trustOf(crypto: VerifyingCrypto, { cluster, views, ...others }: VerifyOptions): Trust {
   // Ignoring a misspelt `views` would make retired keys valid again.
   const unknown = Object.entries(others).find(
     ([name, value]) => value !== undefined && !Object.hasOwn(CALL, name),

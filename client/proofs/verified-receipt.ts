@@ -3,7 +3,7 @@
 import { bytesOf, type Digest, hex, isBytes, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonFields, withOptionalJson } from "../../protocol/base/json-form.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { VerifyingCrypto } from "../../protocol/crypto/contract.ts";
 import { encodeChain } from "../../protocol/membership/view-chain.ts";
 import { inRanges, type NoteEntry } from "../../protocol/proofs/note.ts";
 import { parseReceipt, type ReceiptParts } from "../../protocol/proofs/receipt.ts";
@@ -123,7 +123,7 @@ export function verifiedReceipt(
 /**
  * @throws QuorateError RECEIPT_INVALID unless a quorum has signed the note, and the values or the proof belong to it
  */
-export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptParts): VerifiedReceipt {
+export function receiptOf(crypto: VerifyingCrypto, checked: CheckedNote, parts: ReceiptParts): VerifiedReceipt {
   const { note, signers, chain, current } = withQuorum(crypto, checked);
   const { ranges, entries: noted, values } = statementOf(crypto, note, parts);
   // Decode each value once; several entries may share it.

@@ -1,5 +1,5 @@
 /** `verifyReceipt` with the portable cryptography, for browsers. */
-import { portableCrypto } from "../../protocol/crypto/portable.ts";
+import { verifyingCrypto } from "../../protocol/crypto/portable.ts";
 import { trustOf, type VerifyReceiptOptions } from "./trust.ts";
 import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";
 
@@ -11,5 +11,5 @@ import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";
  */
 export function verifyReceipt(text: string | Uint8Array, options: VerifyReceiptOptions): VerifiedReceipt {
   const { formerView = false, ...trusted } = options;
-  return verifiedReceipt(trustOf(portableCrypto, trusted), text, { formerView });
+  return verifiedReceipt(trustOf(verifyingCrypto, trusted), text, { formerView });
 }

@@ -75,6 +75,9 @@ export interface Crypto {
   random(lengthBytes: number): Uint8Array;
 }
 
+/** All that it takes to check views and proofs. */
+export type VerifyingCrypto = Pick<Crypto, "sha256" | "verify" | "verifyRelayed" | "agree">;
+
 /** Compares in constant time. */
 export function equalMacs(a: string, b: string): boolean {
   if (a.length !== b.length) return false;

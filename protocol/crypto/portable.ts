@@ -10,7 +10,7 @@ import nacl from "tweetnacl";
 import { concat, EMPTY, inThisRealm, latin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { Writer } from "../base/layout.ts";
-import type { Crypto, KeyStream, SealedWith } from "./contract.ts";
+import type { Crypto, KeyStream, SealedWith, VerifyingCrypto } from "./contract.ts";
 import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
 
 const BLOCK_BYTES = 16;
@@ -34,8 +34,23 @@ function cipherOf({ key, nonce, covers }: SealedWith): ReturnType<typeof gcm> {
   return gcm(inThisRealm(key), inThisRealm(nonce), inThisRealm(covers));
 }
 
-export const portableCrypto: Crypto = {
+/** Separate, so that the bundle of `quorate/verify` has no ciphers. */
+export const verifyingCrypto: VerifyingCrypto = {
   sha256: (data) => latin1(sha256(inThisRealm(data))),
+  verify: (publicKey, data, signature) =>
+    isAcceptable(publicKey, signature) && satisfiesEquation(publicKey, data, signature),
+  verifyRelayed: satisfiesEquation,
+  agree(secretKey, publicKey) {
+    const shared = nacl.scalarMult(inThisRealm(secretKey), inThisRealm(publicKey));
+    if (shared.every((byte) => byte === 0)) {
+      throw new QuorateError("KEY_FILE_INVALID", "the X25519 public key is of small order or malformed");
+    }
+    return shared;
+  },
+};
+
+export const portableCrypto: Crypto = {
+  ...verifyingCrypto,
   macKey: (secret) => ({ opaque: Uint8Array.from(secret) }),
   mac: (key, data, more = EMPTY) =>
     latin1(
@@ -48,16 +63,6 @@ export const portableCrypto: Crypto = {
   signer(seed) {
     const { secretKey } = nacl.sign.keyPair.fromSeed(inThisRealm(seed));
     return (data) => nacl.sign.detached(inThisRealm(data), secretKey);
-  },
-  verify: (publicKey, data, signature) =>
-    isAcceptable(publicKey, signature) && satisfiesEquation(publicKey, data, signature),
-  verifyRelayed: satisfiesEquation,
-  agree(secretKey, publicKey) {
-    const shared = nacl.scalarMult(inThisRealm(secretKey), inThisRealm(publicKey));
-    if (shared.every((byte) => byte === 0)) {
-      throw new QuorateError("KEY_FILE_INVALID", "the X25519 public key is of small order or malformed");
-    }
-    return shared;
   },
   boxKeyOf: (secretKey) => nacl.scalarMult.base(inThisRealm(secretKey)),
   keyStream,

@@ -9,7 +9,7 @@ import { QuorateError } from "../base/errors.ts";
 import { jsonExcess } from "../base/json-limits.ts";
 import { Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, CLIENTS_MAX, RAISED_REVISION_MAX, REPLICAS_MAX } from "../base/limits.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, writeTag } from "../ordering/view.ts";
 
 // Browsers load this file, so it uses zod/mini, which has no messages of its own.
@@ -138,7 +138,7 @@ export function firstIssue(error: z.core.$ZodError): string {
 }
 
 /** @throws QuorateError CONFIG_INVALID */
-export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
+export function clusterOf(crypto: VerifyingCrypto, file: ClusterFile): Cluster {
   const id = latin1(fromHex(file.clusterId)) as Digest;
   const view = viewOf(crypto, {
     id: 0,
@@ -202,7 +202,11 @@ export function rotationOf({ faultModel, rotation, signedRequests }: ClusterFile
 }
 
 /** For a cluster with an `origin`, this digest replaces `clientsDigest` as an input of the genesis digest. */
-function originDigest(crypto: Crypto, id: Digest, founded: { clientsDigest: Digest; origin: ClusterOrigin }): Digest {
+function originDigest(
+  crypto: VerifyingCrypto,
+  id: Digest,
+  founded: { clientsDigest: Digest; origin: ClusterOrigin },
+): Digest {
   const { clusterId, root, instance, snapshot, revisionOffset } = founded.origin;
   const writer = writeTag(new Writer(256), "quorate/origin/1", id).rawLatin1(founded.clientsDigest);
   writer.raw(fromHex(clusterId)).raw(fromHex(root)).u53(instance).raw(fromHex(snapshot)).u53(revisionOffset);

@@ -14,7 +14,7 @@
 import { latin1, sameBytes } from "../base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../base/errors.ts";
 import { LINK_BATCH_BYTES_MAX, READY_AGE_INSTANCES_MAX, REPLICAS_MAX } from "../base/limits.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { isSmallOrder } from "../crypto/ed25519.ts";
 import {
   type AdministrationResult,
@@ -76,7 +76,7 @@ export type DecidedBatch = Pick<Batch, "instance" | "timestampMs" | "requests" |
 const PROBE_SECRET = new Uint8Array(32).fill(9);
 
 /** The view that begins after this batch, or why the view does not change. */
-export function nextView(crypto: Crypto, view: View, batch: DecidedBatch): NextView {
+export function nextView(crypto: VerifyingCrypto, view: View, batch: DecidedBatch): NextView {
   const signed = statementOf(batch);
   if (typeof signed === "string") return { refused: signed };
   const body = decoded(() => completeReconfiguration(signed));
@@ -107,7 +107,7 @@ function statementOf({ requests, attaches = false }: DecidedBatch): SignedStatem
   return signed.attached && !attaches ? "FORM" : signed;
 }
 
-function signedByAdministrators(crypto: Crypto, view: View, signed: SignedStatement): boolean {
+function signedByAdministrators(crypto: VerifyingCrypto, view: View, signed: SignedStatement): boolean {
   const checks = statementChecks(view.cluster, signed, administratorsOf(view));
   if (isRejection(checks)) return false;
   return checks.every(({ publicKey, statement, signature }) => crypto.verifyRelayed(publicKey, statement, signature));
@@ -117,7 +117,7 @@ function signedByAdministrators(crypto: Crypto, view: View, signed: SignedStatem
  * Previews the result for an administrator: all checks of `nextView` but the administrators' signatures. It also
  * refuses points of small order, which `nextView` must accept because clients of earlier releases do (decision 045).
  */
-export function changedView(crypto: Crypto, view: View, at: { change: Change; instance: number }): NextView {
+export function changedView(crypto: VerifyingCrypto, view: View, at: { change: Change; instance: number }): NextView {
   const { change } = at;
   if (change.type === "administrators" && change.keys.some(isSmallOrder)) return { refused: "SIGN_KEY_WEAK" };
   const claim = readyClaim(view, change);
@@ -127,7 +127,7 @@ export function changedView(crypto: Crypto, view: View, at: { change: Change; in
   return "view" in made && claim?.ready && isSmallOrder(claim.ready.signature) ? { refused: "READY_SIGNATURE" } : made;
 }
 
-function viewWith(crypto: Crypto, view: View, at: { change: Change; instance: number }): NextView {
+function viewWith(crypto: VerifyingCrypto, view: View, at: { change: Change; instance: number }): NextView {
   const { change, instance } = at;
   const parts = applyChange(crypto, view, change);
   if (typeof parts === "string") return { refused: parts };
@@ -140,7 +140,7 @@ function viewWith(crypto: Crypto, view: View, at: { change: Change; instance: nu
   return { view: viewOf(crypto, { ...view, ...parts, id: view.id + 1 }) };
 }
 
-function applyChange(crypto: Crypto, view: View, change: Change): Parts | RefusalCode {
+function applyChange(crypto: VerifyingCrypto, view: View, change: Change): Parts | RefusalCode {
   switch (change.type) {
     case "add":
       return joined(crypto, view, { member: change.member, without: null });
@@ -166,7 +166,7 @@ function applyChange(crypto: Crypto, view: View, change: Change): Parts | Refusa
 
 /** Adds a member, replacing `without` unless that is null. */
 function joined(
-  crypto: Crypto,
+  crypto: VerifyingCrypto,
   view: View,
   { member, without }: { member: Member; without: ReplicaId | null },
 ): Parts | RefusalCode {
@@ -179,7 +179,7 @@ function joined(
 }
 
 function altered(
-  crypto: Crypto,
+  crypto: VerifyingCrypto,
   view: View,
   change: Extract<Change, { type: "setAddress" | "rotateKey" }>,
 ): Parts | RefusalCode {
@@ -205,7 +205,7 @@ function rotated(member: Member, { signKey, boxKey }: Pick<Member, "signKey" | "
  * with every member.
  */
 function keyRefusal(
-  crypto: Crypto,
+  crypto: VerifyingCrypto,
   view: View,
   { signKey, boxKey }: Pick<Member, "signKey" | "boxKey">,
 ): RefusalCode | null {
@@ -241,7 +241,11 @@ function sameAdministrators(view: View, change: Extract<Change, { type: "adminis
  * A member that joins or gets new keys needs a recent READY, signed for the current view. Only a preview may omit the
  * READY.
  */
-function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance: number }): RefusalCode | null {
+function readyRefusal(
+  crypto: VerifyingCrypto,
+  view: View,
+  at: { change: Change; instance: number },
+): RefusalCode | null {
   const claim = readyClaim(view, at.change);
   if (!claim?.ready) return null;
   const { member, ready } = claim;

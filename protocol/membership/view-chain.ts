@@ -9,7 +9,7 @@ import type { Digest } from "../base/bytes.ts";
 import { assert, decoded, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { LINK_BATCH_BYTES_MAX, LINK_BYTES_MAX, REPLICAS_MAX } from "../base/limits.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { batchDigestOf, decodeBatch, historyDigest } from "../ordering/batch.ts";
 import { isVerified, type SignatureCheck } from "../ordering/certificate.ts";
 import { acceptStatement } from "../ordering/messages.ts";
@@ -64,12 +64,12 @@ export function decodeLink(bytes: Uint8Array): Link | Rejection {
 }
 
 /** The agreed time of the batch that ended a view. */
-export function timeOfLink(crypto: Crypto, link: Link): number {
+export function timeOfLink(crypto: VerifyingCrypto, link: Link): number {
   return decodeBatch(crypto, link.batch).timestampMs;
 }
 
 /** The history digest h(instance) that the link's votes accepted. */
-export function decidedBy(crypto: Crypto, cluster: Digest, { instance, previous, batch }: Link): Digest {
+export function decidedBy(crypto: VerifyingCrypto, cluster: Digest, { instance, previous, batch }: Link): Digest {
   return historyDigest(crypto, { cluster, instance, previous, batchDigest: batchDigestOf(crypto, batch) });
 }
 
@@ -77,7 +77,7 @@ export function decidedBy(crypto: Crypto, cluster: Digest, { instance, previous,
  * The signatures that the caller must verify. Null if the batch is not a single RECONFIGURE for `view`, or the votes
  * are not from a quorum of different members.
  */
-export function verifyLink(crypto: Crypto, view: View, link: Link): SignatureCheck[] | null {
+export function verifyLink(crypto: VerifyingCrypto, view: View, link: Link): SignatureCheck[] | null {
   const { instance, regency, votes } = link;
   if (votes.length < view.quorum) return null;
   if (new Set(votes.map(({ replica }) => replica)).size !== votes.length) return null;
@@ -96,7 +96,7 @@ export function verifyLink(crypto: Crypto, view: View, link: Link): SignatureChe
 }
 
 /** The view that a verified link leads to, or a refusal if the quorum decided a RECONFIGURE that is not allowed. */
-export function nextOf(crypto: Crypto, view: View, link: Link): NextView {
+export function nextOf(crypto: VerifyingCrypto, view: View, link: Link): NextView {
   const batch = decoded(() => decodeBatch(crypto, link.batch));
   return isRejection(batch) ? { refused: "FORM" } : nextView(crypto, view, batch);
 }
@@ -161,7 +161,7 @@ export class ViewChain {
   }
 
   /** Appends a link whose signatures are verified (`verifyLink`). Returns null if it does not lead to a view. */
-  extended(crypto: Crypto, link: Link): ViewChain | null {
+  extended(crypto: VerifyingCrypto, link: Link): ViewChain | null {
     const next = nextOf(crypto, this.newest, link);
     if ("refused" in next || link.instance < this.firstInstanceOf(this.newest.id)) return null;
     return new ViewChain([...this.#views, next.view], [...this.#links, link]);
@@ -172,7 +172,11 @@ export class ViewChain {
  * Extends `chain` by these links, oldest first. A rejection means that their sender lied. Verification stops at the
  * first invalid signature, so a forgery costs little.
  */
-export function followLinks(crypto: Crypto, chain: ViewChain, encoded: readonly Uint8Array[]): ViewChain | Rejection {
+export function followLinks(
+  crypto: VerifyingCrypto,
+  chain: ViewChain,
+  encoded: readonly Uint8Array[],
+): ViewChain | Rejection {
   let reached = chain;
   for (const bytes of encoded) {
     const link = decodeLink(bytes);
@@ -210,12 +214,12 @@ export function linksOfChain(bytes: Uint8Array): Uint8Array[] | Rejection {
 }
 
 /** Also verifies all view links. */
-export function decodeChain(crypto: Crypto, genesis: View, bytes: Uint8Array): ViewChain | Rejection {
+export function decodeChain(crypto: VerifyingCrypto, genesis: View, bytes: Uint8Array): ViewChain | Rejection {
   const links = linksOfChain(bytes);
   return isRejection(links) ? links : followLinks(crypto, ViewChain.of(genesis), links);
 }
 
-function proven(crypto: Crypto, chain: ViewChain, link: Link): ViewChain | null {
+function proven(crypto: VerifyingCrypto, chain: ViewChain, link: Link): ViewChain | null {
   const checks = verifyLink(crypto, chain.newest, link);
   if (!checks?.every((check) => isVerified(crypto, check))) return null;
   return chain.extended(crypto, link);

@@ -12,7 +12,7 @@ import { bytes, decode, encode, type Infer, text, union } from "../base/codec.ts
 import { decoded, type ErrorCode, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
 import { decodeU32, encodeU32, Reader, Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, FRAME_BYTES_MAX, STATEMENT_BODY_BYTES_MAX } from "../base/limits.ts";
-import type { Crypto, Signer } from "../crypto/contract.ts";
+import type { Signer, VerifyingCrypto } from "../crypto/contract.ts";
 import type { SignatureCheck } from "./certificate.ts";
 import { type Request, SIGNATURE_BYTES } from "./request.ts";
 import { type View, writeTag } from "./view.ts";
@@ -75,7 +75,11 @@ export function statementBytes(cluster: Digest, statement: Statement): Uint8Arra
   return writeStatement(writer, statement).finish();
 }
 
-export function statementDigest(crypto: Pick<Crypto, "sha256">, cluster: Digest, statement: Statement): Digest {
+export function statementDigest(
+  crypto: Pick<VerifyingCrypto, "sha256">,
+  cluster: Digest,
+  statement: Statement,
+): Digest {
   return crypto.sha256(statementBytes(cluster, statement));
 }
 
@@ -114,7 +118,7 @@ export function signaturesOn(
  * may sign.
  */
 export function countersign(
-  crypto: Pick<Crypto, "verify">,
+  crypto: Pick<VerifyingCrypto, "verify">,
   signed: Uint8Array,
   by: {
     readonly signatures: readonly StatementSignature[];
@@ -249,7 +253,7 @@ export function checksOf(
 
 /** Verifies synchronously, because statements are rare. */
 export function isAdministered(
-  crypto: Pick<Crypto, "verifyRelayed">,
+  crypto: Pick<VerifyingCrypto, "verifyRelayed">,
   cluster: Digest,
   signed: SignedStatement,
   administrators: Administrators,

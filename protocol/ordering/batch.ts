@@ -13,7 +13,7 @@ import type { Digest } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../base/errors.ts";
 import { Reader, readU32, Writer } from "../base/layout.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCH_STATEMENTS_MAX, REQUEST_BYTES_MAX } from "../base/limits.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { attachesReady, reconfigures, upgradeIn } from "./administration.ts";
 import { packIfCrowded } from "./packed-request.ts";
 import { decodeRequest, type Request } from "./request.ts";
@@ -97,7 +97,7 @@ export function holdsUpgrade(bytes: Uint8Array): boolean {
 }
 
 /** Whether the batch may end its view. False for malformed bytes. */
-export function holdsReconfiguration(crypto: Crypto, bytes: Uint8Array): boolean {
+export function holdsReconfiguration(crypto: VerifyingCrypto, bytes: Uint8Array): boolean {
   const batch = isOutlined(bytes) ? null : decoded(() => decodeBatch(crypto, bytes));
   return batch !== null && !isRejection(batch) && batch.requests.some(reconfigures);
 }
@@ -126,7 +126,7 @@ function magicOf(bytes: Uint8Array): number | null {
  * @throws Malformed
  */
 export function decodeBatch(
-  crypto: Crypto,
+  crypto: VerifyingCrypto,
   bytes: Uint8Array,
   parse: (request: Uint8Array, index: number) => Request = (request) => decodeRequest(crypto, request),
 ): Batch {
@@ -177,7 +177,7 @@ const outline = new Writer(64 * 1024);
  * replaced by its digest (length prefixes are kept). `digestOf` supplies precomputed digests.
  */
 export function batchDigestOf(
-  crypto: Crypto,
+  crypto: VerifyingCrypto,
   bytes: Uint8Array,
   digestOf: (request: Uint8Array, index: number) => Digest = (request) => crypto.sha256(request),
 ): Digest {
@@ -219,7 +219,7 @@ export interface BatchDigests {
 }
 
 /** Also keeps the digests of the large requests, for decoding the batch later. */
-export function hashBatch(crypto: Crypto, bytes: Uint8Array): BatchDigests {
+export function hashBatch(crypto: VerifyingCrypto, bytes: Uint8Array): BatchDigests {
   const requests = new Map<number, Digest>();
   const batch = batchDigestOf(crypto, bytes, (request, index) => {
     const digest = crypto.sha256(request);
@@ -233,7 +233,7 @@ const historyWriter = new TaggedWriter("quorate/history/1");
 
 /** h(i) = SHA-256(tag, cluster, i, h(i-1), digest of the batch). */
 export function historyDigest(
-  crypto: Crypto,
+  crypto: VerifyingCrypto,
   link: { cluster: Digest; instance: number; previous: Digest; batchDigest: Digest },
 ): Digest {
   const hashed = historyWriter.begin(link.cluster).u53(link.instance);

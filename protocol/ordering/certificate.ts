@@ -2,7 +2,7 @@
  * Checks certificates: the signatures of Q different members on the same WRITE (protocol sections 4.3 and 5). In cft
  * mode a certificate has no votes, and one member's claim is enough.
  */
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { type Certificate, writeStatement } from "./messages.ts";
 import { memberOf, type View } from "./view.ts";
 
@@ -10,11 +10,14 @@ export interface SignatureCheck {
   readonly publicKey: Uint8Array;
   readonly statement: Uint8Array;
   readonly signature: Uint8Array;
-  /** Another replica accepted the signature and passed it on (`Crypto.verifyRelayed`). */
+  /** Another replica accepted the signature and passed it on (`VerifyingCrypto.verifyRelayed`). */
   readonly relayed?: true;
 }
 
-export function isVerified(crypto: Crypto, { publicKey, statement, signature, relayed }: SignatureCheck): boolean {
+export function isVerified(
+  crypto: VerifyingCrypto,
+  { publicKey, statement, signature, relayed }: SignatureCheck,
+): boolean {
   return relayed
     ? crypto.verifyRelayed(publicKey, statement, signature)
     : crypto.verify(publicKey, statement, signature);

@@ -8,7 +8,7 @@ import { Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { REPLICAS_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../base/limits.ts";
 import { RecentDigest } from "../base/recent-digest.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { TaggedWriter } from "./view.ts";
 
@@ -77,7 +77,7 @@ const recentCluster = new RecentDigest();
 const recentClient = new RecentDigest();
 
 /** Checks the format, the ranges and `ackedBelow <= sequence`. `known` saves computing the digest. @throws Malformed */
-export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest | null = null): Request {
+export function decodeRequest(crypto: VerifyingCrypto, bytes: Uint8Array, known: Digest | null = null): Request {
   if (bytes.length > REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
   const reader = new Reader(bytes);
   if (reader.u32() !== MAGIC) throw new Malformed("REQUEST_MAGIC");

@@ -5,7 +5,7 @@ import { bytesOf, copyOf, type Digest, latin1, sameBytes } from "../base/bytes.t
 import { Malformed, QuorateError } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { HOST_BYTES_MAX, REPLICAS_MAX } from "../base/limits.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 
 const KEY_BYTES = 32;
 
@@ -135,7 +135,7 @@ export function replicasFor(sizes: { f: number; mode: Mode }): number {
 }
 
 /** @throws QuorateError CONFIG_INVALID if the options break an invariant of `View` */
-export function viewOf(crypto: Crypto, options: ViewOptions): View {
+export function viewOf(crypto: VerifyingCrypto, options: ViewOptions): View {
   const members = [...options.members].sort((a, b) => a.id - b.id);
   const n = members.length;
   const { f, mode } = options;
@@ -177,7 +177,7 @@ export function viewOf(crypto: Crypto, options: ViewOptions): View {
   };
 }
 
-function viewDigest(crypto: Crypto, view: Required<ViewOptions>): Digest {
+function viewDigest(crypto: VerifyingCrypto, view: Required<ViewOptions>): Digest {
   const writer = writeTag(new Writer(1024), "quorate/view/1", view.cluster);
   return crypto.sha256(writeView(writer, view).view());
 }
@@ -188,7 +188,7 @@ export function encodeView(view: View): Uint8Array {
 }
 
 /** @throws Malformed; QuorateError CONFIG_INVALID if `viewOf` refuses the view */
-export function decodeView(crypto: Crypto, cluster: Digest, bytes: Uint8Array): View {
+export function decodeView(crypto: VerifyingCrypto, cluster: Digest, bytes: Uint8Array): View {
   const reader = new Reader(bytes);
   const id = reader.u32();
   const mode: Mode = reader.u8() === 0 ? "bft" : "cft";
@@ -254,7 +254,7 @@ export function leaderOf(view: View, regency: number, instance: number): Replica
  * h(0), from the cluster id, the first view and `clientsDigest`, which covers the rest of the cluster file: `clients`,
  * `maxClients`, `signedRequests` and `origin`.
  */
-export function genesisDigest(crypto: Crypto, view: View, clientsDigest: Digest): Digest {
+export function genesisDigest(crypto: VerifyingCrypto, view: View, clientsDigest: Digest): Digest {
   const writer = new Writer();
   writeTag(writer, "quorate/genesis/1", view.cluster).raw(bytesOf(view.digest)).raw(bytesOf(clientsDigest));
   return crypto.sha256(writer.view());

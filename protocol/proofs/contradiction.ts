@@ -8,7 +8,7 @@
  * 3. A dissenter is faulty unless a whole quorum has signed a false note. If both notes have a quorum, there are no
  *    dissenters.
  */
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import type { Member } from "../ordering/view.ts";
 import { byRevisionAndKey, inRanges, type Note, type NoteEntry, quotedKey } from "./note.ts";
 import { type CheckedNote, isAmong, quorumFault } from "./verify.ts";
@@ -68,7 +68,7 @@ function isSame(a: NoteEntry, b: NoteEntry | undefined): boolean {
   return a.createRevision === b.createRevision && a.version === b.version && a.valueHash === b.valueHash;
 }
 
-function blamed(crypto: Crypto, a: CheckedNote, b: CheckedNote): Contradiction | null {
+function blamed(crypto: VerifyingCrypto, a: CheckedNote, b: CheckedNote): Contradiction | null {
   // An unsigned note proves nothing.
   const why = a.signers.length > 0 && b.signers.length > 0 ? contradiction(a.note, b.note) : null;
   if (why === null) return null;
@@ -84,7 +84,7 @@ export interface Finding extends Contradiction {
 }
 
 /** Returns the first contradiction, and each later one that implicates another member. */
-export function findingsAmong(crypto: Crypto, notes: readonly CheckedNote[]): Finding[] {
+export function findingsAmong(crypto: VerifyingCrypto, notes: readonly CheckedNote[]): Finding[] {
   const findings: Finding[] = [];
   const adds = (found: Contradiction, kind: "culprits" | "dissenters"): boolean =>
     found[kind].some((member) => !findings.some((earlier) => isAmong(earlier[kind], member)));

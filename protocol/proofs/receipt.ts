@@ -3,7 +3,7 @@
  * (docs/reference/receipts.md). `parseReceipt` accepts only what `receiptText` writes, and verifies nothing.
  */
 import { bytesOf, concat, type Digest, hex, latin1, utf8 } from "../base/bytes.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import type { Member } from "../ordering/view.ts";
 import { NOTE_ENTRIES_MAX } from "./note.ts";
 import { refusal } from "./refusal.ts";
@@ -44,13 +44,17 @@ export interface ReceiptParts extends SignedNote {
 type Signing = Pick<Member, "id" | "signKey">;
 
 /** The name and key id that identify a member in a signature line. */
-export function noteKey(crypto: Crypto, genesis: Digest, member: Signing): Pick<NoteSignature, "name" | "keyId"> {
+export function noteKey(
+  crypto: VerifyingCrypto,
+  genesis: Digest,
+  member: Signing,
+): Pick<NoteSignature, "name" | "keyId"> {
   const name = `quorate/${hex(genesis).slice(0, 16)}/${member.id}`;
   return { name, keyId: crypto.sha256(concat([utf8(`${name}\n`), typedKey(member)])).slice(0, KEY_ID_BYTES) };
 }
 
 /** A member's key in the format that other signed-note tools read. */
-export function verifierKey(crypto: Crypto, genesis: Digest, member: Signing): string {
+export function verifierKey(crypto: VerifyingCrypto, genesis: Digest, member: Signing): string {
   const { name, keyId } = noteKey(crypto, genesis, member);
   return `${name}+${hex(keyId)}+${base64(typedKey(member))}`;
 }

@@ -1,7 +1,7 @@
 /** The facts that a verified receipt proves: the note's entries, or those in a Merkle proof against a signed root. */
 import type { Digest } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import type { KeyRange } from "../store/key-ranges.ts";
 import { entriesOf, type Note, type NoteEntry, type TreeNote } from "./note.ts";
 import { readProof, type ShownLeaves } from "./proof-check.ts";
@@ -17,7 +17,11 @@ export interface Statement {
 }
 
 /** @throws QuorateError RECEIPT_INVALID */
-export function statementOf(crypto: Crypto, note: Note, unsigned: Pick<ReceiptParts, "values" | "proof">): Statement {
+export function statementOf(
+  crypto: VerifyingCrypto,
+  note: Note,
+  unsigned: Pick<ReceiptParts, "values" | "proof">,
+): Statement {
   const values = valuesOf(crypto, note, unsigned.values);
   const { proof } = unsigned;
   if (note.kind === "tree") return proof === null ? { ranges: [], entries: [], values } : shown(crypto, note, proof);
@@ -25,7 +29,7 @@ export function statementOf(crypto: Crypto, note: Note, unsigned: Pick<ReceiptPa
   return { ranges: note.ranges, entries: note.entries, values };
 }
 
-function valuesOf(crypto: Crypto, note: Note, values: readonly Uint8Array[]): Map<Digest, Uint8Array> {
+function valuesOf(crypto: VerifyingCrypto, note: Note, values: readonly Uint8Array[]): Map<Digest, Uint8Array> {
   const unused = new Set(entriesOf(note).flatMap((entry) => (entry.type === "put" ? [entry.valueHash] : [])));
   const byHash = new Map<Digest, Uint8Array>();
   for (const [index, value] of values.entries()) {
@@ -40,7 +44,7 @@ function valuesOf(crypto: Crypto, note: Note, values: readonly Uint8Array[]): Ma
 }
 
 /** A saved answer lacks the original query, so the range is taken from the proof's first and last leaves. */
-function shown(crypto: Crypto, head: TreeNote, proof: Uint8Array): Statement {
+function shown(crypto: VerifyingCrypto, head: TreeNote, proof: Uint8Array): Statement {
   const { leaves, hidesBefore, hidesAfter } = leavesOf(crypto, head, proof);
   const whole = head.ranges[0] as KeyRange;
   const [first, last] = [leaves[0], leaves.at(-1)];
@@ -54,7 +58,7 @@ function shown(crypto: Crypto, head: TreeNote, proof: Uint8Array): Statement {
   };
 }
 
-function leavesOf(crypto: Crypto, head: TreeNote, proof: Uint8Array): ShownLeaves {
+function leavesOf(crypto: VerifyingCrypto, head: TreeNote, proof: Uint8Array): ShownLeaves {
   try {
     return readProof(crypto, proof, head.root);
   } catch (error) {

@@ -8,7 +8,7 @@
  */
 import { type Digest, hex, sameBytes, utf8 } from "../base/bytes.ts";
 import { isRejection, type QuorateError } from "../base/errors.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { decidedBy, decodeLink, followLinks, type Link, timeOfLink, type ViewChain } from "../membership/view-chain.ts";
 import type { Member, View } from "../ordering/view.ts";
 import { type Note, parseNote } from "./note.ts";
@@ -16,7 +16,7 @@ import { noteKey, type ReceiptParts, type SignedNote } from "./receipt.ts";
 import { refusal } from "./refusal.ts";
 
 export interface Trust {
-  readonly crypto: Crypto;
+  readonly crypto: VerifyingCrypto;
   readonly genesis: Digest;
   readonly chain: ViewChain;
 }
@@ -62,14 +62,14 @@ export function openNote(trust: Trust, signed: LinkedNote): OpenedNote {
 }
 
 /** @throws QuorateError RECEIPT_INVALID */
-export function withQuorum(crypto: Crypto, checked: CheckedNote): OpenedNote {
+export function withQuorum(crypto: VerifyingCrypto, checked: CheckedNote): OpenedNote {
   const fault = quorumFault(crypto, checked);
   if (fault !== null) throw fault;
   return { ...checked, current: isCurrent(checked) };
 }
 
 /** Why the note lacks a valid quorum, or null. A view ends at the agreed time of the batch in its link. */
-export function quorumFault(crypto: Crypto, { note, view, signers, chain }: CheckedNote): QuorateError | null {
+export function quorumFault(crypto: VerifyingCrypto, { note, view, signers, chain }: CheckedNote): QuorateError | null {
   if (signers.length < view.quorum) {
     const signed = `it has the signatures of ${signers.length} of the ${view.n} members of view ${view.id}`;
     return refusal("QUORUM", `${signed}; a receipt needs ${view.quorum}`);
