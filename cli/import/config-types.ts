@@ -30,14 +30,23 @@ interface Reading {
   readonly revision?: bigint | undefined;
 }
 
-/** Null unless the nearest key of types lies above the prefix, and this client can read it. */
+/** The keys that can give the prefix its types, from the outermost to its own, unless this client may not read them. */
+export async function readTypesKeys(
+  kv: BytesKv,
+  prefix: Uint8Array,
+  reading: Reading,
+): Promise<{ readonly folder: Uint8Array; readonly entry: Entry<Uint8Array> | null }[]> {
+  const folders = [...new Set([...folderEnds(latin1(prefix)).slice(0, DEPTH_MAX + 1), prefix.length])]
+    .filter((end) => end + TYPES_NAME.length <= KEY_BYTES_MAX)
+    .map((end) => prefix.subarray(0, end));
+  const entries = await Promise.all(folders.map((folder) => readTypes(kv, folder, reading)));
+  return entries.flatMap((entry, at) => (entry === undefined ? [] : { folder: folders[at] as Uint8Array, entry }));
+}
+
+/** Null unless the nearest key of types lies above the prefix. */
 export async function readTypesAbove(kv: BytesKv, prefix: Uint8Array, reading: Reading): Promise<TypesAbove | null> {
-  const ends = [...new Set([...folderEnds(latin1(prefix)).slice(0, DEPTH_MAX + 1), prefix.length])].filter(
-    (end) => end + TYPES_NAME.length <= KEY_BYTES_MAX,
-  );
-  const entries = await Promise.all(ends.map((end) => readTypes(kv, prefix.subarray(0, end), reading)));
-  const at = entries.findLastIndex(Boolean);
-  const [value, path] = [entries[at]?.value, textOf(prefix.subarray(ends[at]))];
+  const nearest = (await readTypesKeys(kv, prefix, reading)).findLast(({ entry }) => entry);
+  const [value, path] = [nearest?.entry?.value, textOf(prefix.subarray(nearest?.folder.length))];
   try {
     return value && path ? { path, exceptions: parseExceptions(TYPES_NAME, textOf(value) ?? "") } : null;
   } catch {
@@ -46,10 +55,11 @@ export async function readTypesAbove(kv: BytesKv, prefix: Uint8Array, reading: R
   }
 }
 
-function readTypes(kv: BytesKv, folder: Uint8Array, reading: Reading): Promise<Entry<Uint8Array> | null> {
+/** Undefined if this client may not read the key. */
+function readTypes(kv: BytesKv, folder: Uint8Array, reading: Reading): Promise<Entry<Uint8Array> | null | undefined> {
   return kv
     .get(typesKeyOf(folder), reading)
-    .catch((error: unknown) => (hasCode(error, "NOT_PERMITTED") ? null : Promise.reject(error)));
+    .catch((error: unknown) => (hasCode(error, "NOT_PERMITTED") ? undefined : Promise.reject(error)));
 }
 
 /**

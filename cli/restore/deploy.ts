@@ -57,7 +57,7 @@ export async function deploy(kv: BytesKv, planned: Deploy, onWait: (why: string)
     guard = await readGuard(kv, planned);
   }
   if (guard.version === planned.guard.version) return false;
-  const message = `under ${printable(prefix)}, a key has changed since the preview; nothing was changed; run the command again`;
+  const message = `under ${printable(prefix)}, a key has changed since the preview; nothing was changed; run the command again, or use kv import if that key changes all the time`;
   throw new QuorateError("CONFLICT", message);
 }
 

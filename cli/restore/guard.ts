@@ -11,6 +11,7 @@ import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { isOneKey, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
+import { readTypesKeys, typesKeyOf } from "../import/config-types.ts";
 import type { Change } from "./changes.ts";
 
 export interface Guarded {
@@ -54,24 +55,32 @@ export async function readGuard(kv: BytesKv, guarded: Guarded, revision?: bigint
     return run;
   };
   // The plan relies on each of these, also while it is absent.
-  const wanted = only ?? new Set(changes.flatMap(({ key, present }) => (present ? [] : [latin1(key)])));
-  const created = [...wanted].sort().reverse();
+  const created = new Set(changes.flatMap(({ key, present }) => (present ? [] : [latin1(key)])));
+  const wanted = [...(only ?? created)].sort().reverse();
   // Revision 0 is the empty store, which cannot be read.
   for await (const entry of revision === 0n ? [] : entriesWithLeases(kv, { prefix, revision })) {
     const key = latin1(entry.key);
-    while (created.length > 0 && (created.at(-1) as string) <= key) runOf(created.pop() as string, false);
-    const run = runOf(key, !wanted.has(key) && (entry.lease !== undefined || only !== undefined));
+    while (wanted.length > 0 && (wanted.at(-1) as string) < key) runOf(wanted.pop() as string, false);
+    if (wanted.at(-1) === key) wanted.pop();
+    const run = runOf(key, !created.has(key) && (entry.lease !== undefined || only?.has(key) === false));
     run.keys++;
     if (entry.modRevision > run.newest) run.newest = entry.modRevision;
   }
-  for (const key of created.reverse()) runOf(key, false);
+  for (const key of wanted.reverse()) runOf(key, false);
   const sum = (some: readonly Run[]): number => some.reduce((keys, run) => keys + run.keys, 0);
   const firm = runs.filter(({ isLoose }) => !isLoose);
   const compared = only ? firm : runs;
+  // Without a key of types of its own, which a proposal always has, the settings get their meaning from above.
+  const typing = guarded.isProposed ? [] : await readTypesKeys(kv, prefix, { revision: revision || undefined });
+  const above = typing.at(-1)?.entry ? [] : typing.filter(({ folder }) => folder.length < prefix.length);
+  const revisions = above.map(({ entry }) => entry?.modRevision ?? 0n);
   return {
-    conditions: compared.flatMap((run) => conditionsOf(run, guarded)),
+    conditions: [
+      ...compared.flatMap((run) => conditionsOf(run, guarded)),
+      ...above.map(({ folder }, at) => compare(typesKeyOf(folder)).modRevision("=", revisions[at] ?? 0n)),
+    ],
     keys: sum(compared),
-    version: `${sum(firm)} ${firm.reduce((most, run) => Math.max(most, Number(run.newest)), 0)}`,
+    version: `${sum(firm)} ${firm.reduce((most, run) => Math.max(most, Number(run.newest)), 0)} ${revisions}`,
   };
 }
 

@@ -33,6 +33,8 @@ import { Owners } from "./owners.ts";
 const MAX_BYTES = 1024 ** 3;
 /** A watch reports revisions without changes only every 10 seconds. After this delay, `waitFor` asks for them. */
 const ASK_AFTER_MS = 100;
+const PROBE_MS_MIN = 2_000;
+const PROBE_MS_MAX = 16_000;
 
 /**
  * A copy of a range in memory, which a watch keeps up to date. It always shows the store at one revision, so never half
@@ -53,6 +55,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   #contents: Contents<T>;
   #revision = 0;
   #isAsking = false;
+  #probeMs = PROBE_MS_MIN;
 
   private constructor(commands: Commands, scope: Scope<T>, options: CacheOptions) {
     const { onInvalid = "skip" } = options;
@@ -300,12 +303,16 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     let source: WatchSource | undefined;
     const forget = onAbort(this.#ended.signal, () => source?.end(this.error));
     // Without a newer revision, nothing is reported, and this probe would block all later ones.
-    const timer = this.#commands.clock.after(20 * ASK_AFTER_MS, () =>
-      source?.end(new QuorateError("TIMEOUT", "there is no newer revision")),
-    );
+    const timer = this.#commands.clock.after(this.#probeMs, () => {
+      // The link may be slow instead.
+      this.#probeMs = Math.min(2 * this.#probeMs, PROBE_MS_MAX);
+      source?.end(new QuorateError("TIMEOUT", "there is no newer revision"));
+    });
     try {
+      const startMs = this.#commands.clock.monotonicMs();
       source = this.#watch({ stamps: false, keysOnly: true });
       const { upTo, changes } = await source.next();
+      if (this.#commands.clock.monotonicMs() - startMs < PROBE_MS_MIN / 2) this.#probeMs = PROBE_MS_MIN;
       const first = changes.find(({ revision }) => revision > this.#revision);
       this.#advance(first ? first.revision - 1 : upTo, []);
     } catch {

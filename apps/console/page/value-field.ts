@@ -14,7 +14,14 @@ export class ValueField {
   #unedited: Pick<Shown, "form" | "text"> = this.shown;
 
   constructor(refuse: (why: string) => void) {
-    onPaste(this.input, (text) => this.#insert(text, refuse));
+    onPaste(this.input, (text, isDropped) => {
+      if (!this.#changes(text)) return false;
+      // The place of a drop is unknown.
+      if (isDropped) refuse("Nothing was dropped, because its line ends would change. Paste it instead.");
+      else if (!this.#insert(text)) refuse(UNSHOWABLE);
+      return true;
+    });
+    for (const type of ["copy", "cut"] as const) this.input.addEventListener(type, (event) => this.#copy(event));
   }
 
   get shown(): Pick<Shown, "form" | "text"> {
@@ -58,29 +65,45 @@ export class ValueField {
     write(this.label, LABELS[form]);
   }
 
-  /** Returns false if the browser's own paste, which can be undone, gives the same bytes. */
-  #insert(pasted: string, refuse: (why: string) => void): boolean {
-    const { value, selectionStart, selectionEnd, readOnly } = this.input;
+  /** Whether the browser's own paste, which can be undone, would give other bytes. */
+  #changes(pasted: string): boolean {
     const form = this.#form;
-    if (readOnly || form === "hex" || storedText({ form, text: pasted.replace(/\r\n?/g, "\n") }) === pasted)
-      return false;
-    const head = storedText({ form, text: value.slice(0, selectionStart) }) + pasted;
-    const tail = storedText({ form, text: value.slice(selectionEnd) });
-    const shown = shownText(head + tail);
-    if (shown) {
-      this.#fill(shown);
-      const caret = shown.form === "crlf" ? head.replaceAll("\r\n", "\n").length : head.length;
-      this.input.setSelectionRange(caret, caret);
-      this.input.dispatchEvent(new Event("input", { bubbles: true }));
-    } else refuse(UNSHOWABLE);
+    if (this.input.readOnly || form === "hex") return false;
+    return storedText({ form, text: pasted.replace(/\r\n?/g, "\n") }) !== pasted;
+  }
+
+  #stored(from: number, to?: number): string {
+    const text = this.input.value.slice(from, to);
+    return this.#form === "hex" ? text : storedText({ form: this.#form, text });
+  }
+
+  /** The clipboard gets the stored line ends, so that a line that is moved keeps them. */
+  #copy(event: ClipboardEvent): void {
+    const { selectionStart, selectionEnd, value, readOnly } = this.input;
+    const text = this.#stored(selectionStart, selectionEnd);
+    if (text === value.slice(selectionStart, selectionEnd)) return;
+    event.preventDefault();
+    event.clipboardData?.setData("text/plain", text);
+    if (event.type === "cut" && !readOnly) document.execCommand("delete");
+  }
+
+  /** Returns false if no form can show the result. */
+  #insert(pasted: string): boolean {
+    const head = this.#stored(0, this.input.selectionStart) + pasted;
+    const shown = shownText(head + this.#stored(this.input.selectionEnd));
+    if (!shown) return false;
+    this.#fill(shown);
+    const caret = shown.form === "crlf" ? head.replaceAll("\r\n", "\n").length : head.length;
+    this.input.setSelectionRange(caret, caret);
+    this.input.dispatchEvent(new Event("input", { bubbles: true }));
     return true;
   }
 }
 
 /** A browser changes the line ends of pasted or dropped text. `take` gets the original, and returns true to keep it. */
-export function onPaste(field: HTMLElement, take: (text: string) => boolean): void {
+export function onPaste(field: HTMLElement, take: (text: string, isDropped: boolean) => boolean): void {
   const offer = (event: Event, data: DataTransfer | null): void => {
-    if (take(data?.getData("text/plain") ?? "")) event.preventDefault();
+    if (take(data?.getData("text/plain") ?? "", event.type === "drop")) event.preventDefault();
   };
   field.addEventListener("paste", (event) => offer(event, event.clipboardData));
   field.addEventListener("drop", (event) => offer(event, event.dataTransfer));

@@ -25,8 +25,10 @@ const JOINED_BYTES_MAX = 16 * 1024;
 const FINAL_BINARY = 0x82;
 const SHORT_BYTES_MAX = 125;
 const HEADER_BYTES_MAX = 4;
-/** Browsers send fragments of 128 KiB. Each takes heap, even if it has one byte. */
-const FRAGMENTS_MAX = 64;
+/** Chromium divides a message of 1.5 MiB into up to about 70. Each takes heap, even if it has one byte. */
+const FRAGMENTS_MAX = 256;
+const FRAGMENT_BYTES = 256;
+const FRAGMENT_HEADER_BYTES_MIN = 6;
 /** The heap that `ws` needs to keep the bytes of one read. */
 const READ_BYTES = 512;
 /** Pings and pongs between two checks for idle connections. */
@@ -169,7 +171,9 @@ function receive(
     const due = session.authenticated ? budgets.clients : budgets.strangers;
     if (due !== budget) release();
     budget = due;
-    due.hold(cut, unfinished + ++reads * READ_BYTES);
+    // `ws` does not say how many fragments it holds.
+    const fragments = Math.min(FRAGMENTS_MAX, Math.floor(unfinished / FRAGMENT_HEADER_BYTES_MIN));
+    due.hold(cut, unfinished + ++reads * READ_BYTES + fragments * FRAGMENT_BYTES);
   });
 }
 

@@ -27,9 +27,13 @@ inBrowser("the console stores pasted text exactly, and deletes only the version 
   await browser.press("Save");
   await stores("pasted", "line1\r\nline2\r\n");
   await browser.shows(/pasted\s+revision \d+ · version 1/);
+  await browser.ask(
+    `document.querySelector("#value").focus(); document.querySelector("#value").setSelectionRange(0, 6)`,
+  );
+  await browser.call("Input.dispatchKeyEvent", { type: "keyDown", commands: ["cut", "moveToEndOfDocument", "paste"] });
   await browser.paste("#value", "unix\nmac\r");
   await browser.press("Save");
-  await stores("pasted", "line1\r\nline2\r\nunix\nmac\r");
+  await stores("pasted", "line2\r\nline1\r\nunix\nmac\r");
 
   await browser.shows(/version 2/);
   await browser.doubleClick(".actions button:last-child");

@@ -706,7 +706,7 @@ export function gatewayContract(
         const stranger = new Client(gateway.port, "/", null, ca);
         clients.push(stranger);
         await stranger.hello();
-        for (let count = 0; count < 200; count++) send(stranger.socket);
+        for (let count = 0; count < 300; count++) send(stranger.socket);
         expect(await firstFault()).toBe(fault);
       });
 

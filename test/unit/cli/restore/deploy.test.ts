@@ -45,6 +45,7 @@ test.for<Meanwhile>([
   ["one is swapped for another", (kv) => kv.delete("app/d").then(() => kv.put("app/e", X))],
   ["a setting gets a lease", (kv) => kv.put("app/d", X, { ttl: 600 })],
   ["a leased key becomes permanent", (kv) => kv.put("app/m", X)],
+  ["a file with types is deployed above the prefix", (kv) => kv.put(".kv-types", utf8("[]"))],
   ["a new setting appears with a lease", (kv) => kv.put("app/n", X, { ttl: 600 })],
 ])("nothing is changed if %s", async ([, meanwhile]) => {
   const { kv, finish, valueOfB } = await planned();
@@ -74,7 +75,8 @@ test("the guard of a proposal survives the end of a leased key, but no write", a
 });
 
 test("a deploy that deletes nothing guards only the keys of its file", async () => {
-  const { kv, holds } = await planned({ only: new Set(["app/b", "app/d", "app/n", "app/u"]) });
+  const { kv, holds } = await planned({ only: new Set(["app/b", "app/d", "app/m", "app/n", "app/u"]) });
+  await kv.put("app/m", X, { ttl: 600 });
   await kv.put("app/v", X);
   expect(await holds()).toBe(true);
   await kv.put("app/u", X);
