@@ -126,6 +126,7 @@ inBrowser("the console keeps a long list fresh, and keeps the place and the focu
 inBrowser("the console's headline fits its rows in an outage, and each pane recovers", SLOW, async () => {
   const { browser, change, dev, kv } = await startConsole();
   await kv.put("key", "1");
+  await browser.shows(/All four replicas agree/);
   await browser.press("Keys");
   await browser.shows(/Waiting for changes/);
   await browser.press("Cluster");
