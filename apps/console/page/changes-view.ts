@@ -54,12 +54,16 @@ export class ChangesView {
   async #follow(prefix: Uint8Array): Promise<void> {
     const which = prefix.length === 0 ? "all keys" : `keys that begin with ${keyLine(prefix)}`;
     const { signal } = this.#stop;
-    const onQuorum = (reached: boolean, why: string): void =>
+    let hasQuorum = true;
+    const onQuorum = (reached: boolean, why: string): void => {
+      hasQuorum = reached;
       tell(this.#problem, reached ? "" : `Changes may be missing until the page can follow again: ${why}.`);
+    };
     const options = { prefix, stamps: true, progress: true, onQuorum, signal } as const;
     let fromRevision: bigint | undefined;
     let gap = "";
     while (!signal.aborted) {
+      hasQuorum = true;
       try {
         for await (const { revision, changes } of this.#store.kv.watchRevisions({ ...options, fromRevision })) {
           fromRevision = revision + 1n;
@@ -71,7 +75,8 @@ export class ChangesView {
           this.#seen = this.#seen.slice(-SHOWN);
           const state = this.#count > 0 ? `Changes to ${which}, newest first` : `Waiting for changes to ${which}…`;
           write(this.#state, state + gap);
-          tell(this.#problem, "");
+          // Too few replicas for a quorum may still report progress.
+          if (hasQuorum) tell(this.#problem, "");
         }
       } catch (error) {
         if (hasCode(error, "COMPACTED")) [fromRevision, gap] = [undefined, " (some were compacted, and are missing)"];
