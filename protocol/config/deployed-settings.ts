@@ -153,7 +153,7 @@ export class DeployedSettings {
 
   #pathOf(name: string): (readonly [own: string, full: string])[] {
     const path: (readonly [string, string])[] = [];
-    for (let end = name.length; end >= 0; ) {
+    for (let end = name.length; end >= 0;) {
       if (path.length > DEPTH_MAX) {
         const message = `${quoted(name)} has more than ${DEPTH_MAX} levels; export it without --nested`;
         throw new QuorateError("DECODE_FAILED", message);
