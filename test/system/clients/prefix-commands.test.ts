@@ -75,7 +75,11 @@ test("kv lists, exports, imports and restores the keys under a prefix", async ()
     expect(await out("get", "shop/b"), listing.join(" ")).toBe("newest\n");
   }
   const dump = saved(await out("snapshot", "dump", snapshot));
-  const previewed = { code: 0, out: expect.stringContaining("delete\tshop/new"), err: "" };
+  const previewed = {
+    code: 0,
+    out: expect.stringContaining("delete\tshop/new"),
+    err: expect.stringContaining('~ "shop/a": "new" -> "old"'),
+  };
   expect(await kv("restore", dump, "--prefix", "shop/", "--dry-run")).toMatchObject(previewed);
   for (const source of [dump, snapshot]) {
     await client.delete("shop/c/2");
