@@ -91,6 +91,7 @@ test.skipIf(process.platform !== "linux")(
     await Promise.all(all.map((party) => succeeds(party, found)));
     await Promise.all(all.map((party) => party.start(serve).line((line) => line.startsWith("ready "), 60_000)));
 
+    await succeeds(all[0] as Party, "echo 'dark: true' > settings.yaml");
     const env: Record<string, string> = {};
     expect(afterwards.length).toBeGreaterThan(3);
     for (const command of afterwards) {
