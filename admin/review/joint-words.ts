@@ -30,6 +30,8 @@ import { administeringParties } from "./parties.ts";
 import {
   guardedBy,
   idOf,
+  isCap,
+  isExact,
   listOutdated,
   listUnchecked,
   pinnedBy,
@@ -105,8 +107,7 @@ function conditionFields(conditions: readonly Comparison[]): Field[] {
 /** Null unless the sentence says everything that these comparisons sign. */
 function guardText(count: Comparison | undefined, cap: Comparison | undefined): string | null {
   if (count?.target !== KEY_COUNT_TARGET || RELATIONS[count.relation] !== "=" || count.bytes.length > 0) return null;
-  if (!cap || TARGETS[cap.target] !== "modRevision" || RELATIONS[cap.relation] !== "<" || cap.bytes.length > 0)
-    return null;
+  if (!cap || !isCap(cap) || cap.bytes.length > 0) return null;
   if (cap.number === 0 || idOf(rangeOf(count)) !== idOf(rangeOf(cap))) return null;
   if (count.number === 0 && cap.number === 1) return "there are none";
   return `exactly ${counted(count.number, "key")}, none written after revision ${cap.number - 1}`;
@@ -144,7 +145,7 @@ function changeOf(
   if (operation.type === "deleteRange")
     return { outcome: null, lines: [`- range: ${keysText(range)}${found ? `; now ${keysIn(context, range)}` : ""}`] };
   const [writer] = found?.writers ?? [];
-  const isAbsent = found && !writer && !found.more && found.changingKeys === undefined;
+  const isAbsent = found && !writer && isExact(found);
   const before = isAbsent ? null : (found?.value ?? undefined);
   const after = operation.type === "put" ? operation.value : null;
   const [head, ...rows] =

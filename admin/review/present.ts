@@ -154,7 +154,7 @@ function namesPresentValue(condition: Comparison, present: Present | null | unde
   return target === "modRevision" && condition.number === found.modRevision;
 }
 
-const isExact = ({ more, changingKeys }: PresentRange): boolean => !more && changingKeys === undefined;
+export const isExact = ({ more, changingKeys }: PresentRange): boolean => !more && changingKeys === undefined;
 
 /** A deploy guards the gaps between its settings with this. It fails for a range without keys. */
 export function requiresLeases({ target, relation, bytes }: Comparison): boolean {

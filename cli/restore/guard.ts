@@ -54,8 +54,8 @@ export async function readGuard(kv: BytesKv, guarded: Guarded, revision?: bigint
     previous = key;
     return run;
   };
-  // The plan relies on each of these, also while it is absent.
   const created = new Set(changes.flatMap(({ key, present }) => (present ? [] : [latin1(key)])));
+  // The plan relies on each of these, also while it is absent.
   const wanted = [...(only ?? created)].sort().reverse();
   // Revision 0 is the empty store, which cannot be read.
   for await (const entry of revision === 0n ? [] : entriesWithLeases(kv, { prefix, revision })) {

@@ -6,7 +6,7 @@ import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { Parties } from "../api.ts";
 import type { Condition } from "../conditions.ts";
 import { Chart } from "./chart.ts";
-import { button, make, set, sync, write } from "./dom.ts";
+import { button, make, set, sync, tell, write } from "./dom.ts";
 import type { Line } from "./figures.ts";
 import { JourneyView } from "./journey-view.ts";
 import type { Note, Picture, Row } from "./picture.ts";
@@ -99,8 +99,7 @@ export class ClusterView {
       try {
         await this.#change(replica, condition);
       } catch (error) {
-        write(this.#said, (error as Error).message);
-        set(this.#said, "hidden", false);
+        tell(this.#said, (error as Error).message);
       }
       // The pressed button has disappeared, so the keyboard focus goes to the one in its place.
       if (document.activeElement === document.body) cell.querySelector<HTMLElement>("button:not([hidden])")?.focus();
@@ -135,11 +134,9 @@ function showNote(element: HTMLElement, { tone, title, text, todo }: Note): void
   set(element, "class", tone);
   if (element.childElementCount === 0) element.append(make("h3"), make("p"), make("p", { class: "todo" }));
   const [heading, about, advice] = element.children as unknown as [Element, Element, Element];
-  write(heading, title ?? "");
-  set(heading, "hidden", title === null);
+  tell(heading, title ?? "");
   write(about, text);
-  write(advice, todo ?? "");
-  set(advice, "hidden", todo === null);
+  tell(advice, todo ?? "");
 }
 
 function showRow(element: HTMLElement, { tone, leads, state, revision, local }: Row): void {

@@ -5,7 +5,7 @@ import { type Block, contradictionRows, verdictBlock } from "../../../client/pro
 import { portableCrypto } from "../../../protocol/crypto/portable.ts";
 import { fingerprintOf } from "../../../protocol/governance/charter.ts";
 import { SAVED_BYTES_MAX } from "../../../protocol/proofs/saved-text.ts";
-import { button, type Child, download, make, set, write } from "./dom.ts";
+import { button, type Child, download, make, set, tell } from "./dom.ts";
 import { heading, quiet, section } from "./governance/parts.ts";
 import { visibleText } from "./value-text.ts";
 
@@ -92,10 +92,7 @@ export class VerifyView {
   #next(work: () => Promise<void>): void {
     this.#working = this.#working.then(async () => {
       set(this.#said, "hidden", true);
-      await work().catch((error: Error) => {
-        write(this.#said, `The new files were not checked. ${error.message}`);
-        set(this.#said, "hidden", false);
-      });
+      await work().catch((error: Error) => tell(this.#said, `The new files were not checked. ${error.message}`));
     });
   }
 

@@ -1,7 +1,7 @@
 /** Lists the versions of one key, offers a receipt for each, and compares the two that the user picks. */
 import type { Deletion, Put } from "../../../client/browser.ts";
 import { differenceOf, type Row } from "./difference.ts";
-import { button, download, make, set, write } from "./dom.ts";
+import { button, download, make, set, tell, write } from "./dom.ts";
 import { receiptName, receiptOf, type WantedVersion, whyNoReceipts } from "./receipts.ts";
 import type { Store } from "./store.ts";
 import { lineOf } from "./value-text.ts";
@@ -153,8 +153,7 @@ export class VersionsView {
       await work();
     } catch (error) {
       write(this.#summary, "");
-      write(this.#said, (error as Error).message);
-      set(this.#said, "hidden", false);
+      tell(this.#said, (error as Error).message);
     }
   }
 }
