@@ -3,15 +3,14 @@
  * them. The API server renews none by itself.
  */
 import type Long from "long";
-import { latin1 } from "../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
-import { isReserved } from "../../protocol/store/lease-ids.ts";
 import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
-import type { StreamCall } from "./calls.ts";
+import type { Call, StreamCall } from "./calls.ts";
 import { codeOf, failAfterWrite, leaseTooLong } from "./errors.ts";
 import { foreignLease, isForeign, type LeaseTime } from "./foreign-leases.ts";
 import type { Header } from "./messages.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
+import { writeRevocation } from "./queue-writes.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
 
 interface LeaseId {
@@ -56,11 +55,8 @@ export class LeaseService {
     return { header: header ?? failAfterWrite(), ...lease };
   }
 
-  async leaseRevoke({ ID }: LeaseId): Promise<{ readonly header: Header }> {
-    const command = { type: "revokeLease", id: leaseBytes(ID) } as const;
-    // A chosen id can be granted again, and a late revocation would end that lease too.
-    const writing = isReserved(latin1(command.id)) ? this.#store.write(command) : this.#store.writeWithin(command);
-    const { revision } = as("leaseRevoked", await writing);
+  async leaseRevoke({ ID }: LeaseId, { signal }: Call): Promise<{ readonly header: Header }> {
+    const { revision } = as("leaseRevoked", await writeRevocation(this.#store, leaseBytes(ID), { signal }));
     return { header: this.#store.header(revision) };
   }
 

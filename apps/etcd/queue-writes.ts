@@ -4,7 +4,8 @@
  */
 import { bytesOf, EMPTY, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
-import { isQueued, leaseInName, leasesNamedBy } from "../../protocol/store/lock-queue.ts";
+import { isReserved } from "../../protocol/store/lease-ids.ts";
+import { isQueued, leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import {
   type Comparison,
   decodeStoreResult,
@@ -15,22 +16,18 @@ import {
   type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { codeOf, timedOut } from "./errors.ts";
+import { codeOf, timedOut, tooManyOperations } from "./errors.ts";
 import { only } from "./key-range.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
 import { branch } from "./together.ts";
 
 /** Later, the client may have given up unnoticed, and have taken the lock again through another server. */
 const RETRY_MS_MAX = 1_000;
-/** A key that is newer this many times in a row is being updated, not taken. */
-const ATTEMPTS_ON_WRITES = 3;
-/** Each exact guard copies the command. Beyond this many, a read finds the keys that are queued. */
-const EXACT_GUARDS_MAX = 4;
 
 export function compare(
   key: Uint8Array,
-  target: "createRevision" | "modRevision",
-  relation: "=" | ">" | "<",
+  target: "createRevision" | "modRevision" | "lease",
+  relation: "=" | "!=" | "<",
   number: number,
 ): Comparison {
   return { ...only(key), target: TARGETS.indexOf(target), relation: RELATIONS.indexOf(relation), number, bytes: EMPTY };
@@ -46,12 +43,53 @@ interface Release {
   readonly room?: { readonly depth: number; readonly parts: number };
 }
 
-/**
- * The command runs only if no key of `always` is newer than a revision, and no key of `ifLeased` that has its lease.
- */
+/** The newest revision that may stand for the beginning of a call. */
+class Beginning {
+  revision: number;
+  readonly #store: Store;
+  readonly #options: CallOptions;
+  readonly #endsAt: number;
+  #reading: Promise<void> | null = null;
+
+  constructor(store: Store, options: CallOptions) {
+    this.revision = store.revision;
+    this.#store = store;
+    this.#options = options;
+    this.#endsAt = store.monotonicMs() + RETRY_MS_MAX;
+  }
+
+  /** The server's revision may be outdated. A read is quick even if writes are slow. */
+  read(): void {
+    this.#reading = this.#store.history(this.#options).then(
+      () => this.#learn(),
+      () => undefined,
+    );
+  }
+
+  /** Whether there is a newer revision to try. */
+  async isAfter(tried: number): Promise<boolean> {
+    this.#learn();
+    if (this.revision === tried) await this.#reading;
+    if (this.revision === tried && this.#isYoung) {
+      this.read();
+      await this.#reading;
+    }
+    return this.revision > tried;
+  }
+
+  get #isYoung(): boolean {
+    return this.#store.monotonicMs() < this.#endsAt;
+  }
+
+  #learn(): void {
+    if (this.#isYoung) this.revision = this.#store.revision;
+  }
+}
+
+/** The command runs only if no key of `queued` is newer than a revision, and no key of `others` is queued. */
 interface Guards {
-  readonly always: readonly Uint8Array[];
-  readonly ifLeased: readonly { readonly key: Uint8Array; readonly lease: string }[];
+  readonly queued: readonly Uint8Array[];
+  readonly others: readonly Uint8Array[];
 }
 
 /**
@@ -60,86 +98,82 @@ interface Guards {
  */
 export async function writeRelease(store: Store, release: Release, options: CallOptions): Promise<StoreResult> {
   const { keys, command, isOfLock, room } = release;
-  const endsAt = store.monotonicMs() + RETRY_MS_MAX;
-  const isYoung = (): boolean => store.monotonicMs() < endsAt;
-  let revision = store.revision;
-  let guards = guardsFor(store, keys);
-  if (depthOf(guards) === 0) return await store.write(command, options);
-  const isNarrowed = guards.ifLeased.length > EXACT_GUARDS_MAX;
-  if (isNarrowed) guards = await narrowed(store, guards, options);
-  const parts = guards.always.length + 3 * depthOf(guards);
-  if (room && (depthOf(guards) > room.depth || parts > room.parts || guards.always.length > TXN_LIST_MAX))
-    return await store.writeWithin(command, undefined, options);
-  // The server's revision may be outdated. A read is quick even if writes are slow.
-  const reading = isOfLock || guards.always.length > 0 ? store.history(options) : null;
-  const atStart = reading?.then((read) => (isYoung() ? read.revision : 0)).catch(() => 0);
-  for (let failures = 0; ;) {
-    const isUpdated = !isOfLock && failures >= ATTEMPTS_ON_WRITES && isYoung();
-    const guarded = withGuards(command, guards, { revision, target: isUpdated ? "createRevision" : "modRevision" });
+  const named = keys.filter((key) => leasesNamedBy(latin1(key)).length > 0);
+  if (named.length === 0) return await store.write(command, options);
+  const isTaken = (key: Uint8Array): boolean => isOfLock || isQueued(store.view.cluster, latin1(key), "");
+  let guards: Guards = { queued: named.filter(isTaken), others: named.filter((key) => !isTaken(key)) };
+  const beginning = new Beginning(store, options);
+  if (guards.queued.length > 0) beginning.read();
+  for (;;) {
+    const { revision } = beginning;
+    const lists = conditionsOf(guards, revision);
+    if (room && (lists.length > room.depth || lists.length + lists.flat().length > room.parts))
+      throw tooManyOperations();
+    const guarded = lists.reduce((inner, conditions) => branch(conditions, [inner]), command);
     try {
-      // Without exact guards, only a deadline keeps the write from a later holding.
-      const writing =
-        isUpdated || isNarrowed ? store.writeWithin(guarded, undefined, options) : store.write(guarded, options);
-      const result = innermost(await writing, depthOf(guards));
+      const result = innermost(await store.write(guarded, options), lists.length);
       if (result !== null) return result;
     } catch (error) {
       if (codeOf(error) !== "NOT_PERMITTED") throw error;
-      guards = (await withoutUnreadable(store, guards, options)) ?? (await Promise.reject(error));
+      guards = (await corrected(store, guards, options)) ?? (await Promise.reject(error));
       continue;
     }
-    const next = isYoung() ? store.revision : ((await atStart) ?? 0);
-    if (next <= revision) throw timedOut();
-    revision = next;
-    failures++;
+    const isNewer = await beginning.isAfter(revision);
+    const better = guards.others.length > 0 ? await corrected(store, guards, options) : null;
+    if (!isNewer && !better) throw timedOut();
+    guards = better ?? guards;
   }
 }
 
-/** Follows `isQueued`. */
-function guardsFor(store: Store, keys: readonly Uint8Array[]): Guards {
-  const isNamed = (key: Uint8Array): boolean => leaseInName(store.view.cluster, latin1(key)) !== undefined;
-  const others = keys.filter((key) => !isNamed(key));
-  const ifLeased = others.flatMap((key) => leasesNamedBy(latin1(key)).map((lease) => ({ key, lease })));
-  return { always: keys.filter(isNamed), ifLeased };
+/** Each list is that of one transaction. */
+function conditionsOf({ queued, others }: Guards, revision: number): Comparison[][] {
+  const lacks = (key: Uint8Array, lease: string): Comparison => ({
+    ...compare(key, "lease", "!=", 0),
+    bytes: bytesOf(lease),
+  });
+  const all = [
+    ...queued.map((key) => compare(key, "modRevision", "<", revision + 1)),
+    ...others.flatMap((key) => leasesNamedBy(latin1(key)).map((lease) => lacks(key, lease))),
+  ];
+  const length = Math.ceil(all.length / TXN_LIST_MAX);
+  return Array.from({ length }, (_, at) => all.slice(at * TXN_LIST_MAX, (at + 1) * TXN_LIST_MAX));
 }
 
-/** Keeps the guards of the keys that are queued now. */
-async function narrowed(store: Store, { always, ifLeased }: Guards, options: CallOptions): Promise<Guards> {
-  const keys = [...new Set(ifLeased.map(({ key }) => key))];
+/**
+ * Moves the keys that are queued now to `queued`, and drops those that the client may not read: a comparison needs that
+ * right, and a client holds no lock without it. Null if that changes nothing.
+ */
+async function corrected(store: Store, { queued, others }: Guards, options: CallOptions): Promise<Guards | null> {
+  const keys = [...queued, ...others];
   const pages = await Promise.all(keys.map((key) => pageOf(store, key, options)));
-  const entries = pages.flatMap((page) => page?.entries ?? []);
-  const queued = entries.filter(({ key, lease }) => isQueued(store.view.cluster, latin1(key), latin1(lease)));
-  return { always: [...always, ...queued.map(({ key }) => key)], ifLeased: [] };
+  const next = { queued: [] as Uint8Array[], others: [] as Uint8Array[] };
+  for (const [at, key] of keys.entries()) {
+    const page = pages[at];
+    if (!page) continue;
+    const lease = latin1(page.entries[0]?.lease ?? EMPTY);
+    (at < queued.length || isQueued(store.view.cluster, latin1(key), lease) ? next.queued : next.others).push(key);
+  }
+  return next.queued.length === queued.length && next.others.length === others.length ? null : next;
 }
 
-function depthOf({ always, ifLeased }: Guards): number {
-  return Math.min(1, always.length) + ifLeased.length;
-}
-
-function withGuards(
-  command: StoreCommand,
-  { always, ifLeased }: Guards,
-  { revision, target }: { readonly revision: number; readonly target: "createRevision" | "modRevision" },
-): StoreCommand {
-  const unchanged = always.map((key) => compare(key, target, "<", revision + 1));
-  return ifLeased.reduce(
-    (inner, { key, lease }) => {
-      const hasLease = { ...compare(key, target, "=", 0), target: TARGETS.indexOf("lease"), bytes: bytesOf(lease) };
-      return branch([hasLease, compare(key, target, ">", revision)], [], [inner]);
-    },
-    always.length > 0 ? branch(unchanged, [command]) : command,
-  );
-}
-
-/** A comparison needs the right to read, and a client holds no lock without it. Null if it may read all keys. */
-async function withoutUnreadable(store: Store, guards: Guards, options: CallOptions): Promise<Guards | null> {
-  const keys = [...guards.always, ...guards.ifLeased.map(({ key }) => key)];
-  const readable = await Promise.all(keys.map((key) => pageOf(store, key, options)));
-  const hidden = new Set(keys.filter((_, at) => !readable[at]));
-  if (hidden.size === 0) return null;
-  return {
-    always: guards.always.filter((key) => !hidden.has(key)),
-    ifLeased: guards.ifLeased.filter(({ key }) => !hidden.has(key)),
-  };
+/** Revokes a lease, unless its id was granted again after the call began and holds a lock. @throws QuorateError */
+export async function writeRevocation(store: Store, id: Uint8Array, options: CallOptions): Promise<StoreResult> {
+  // The replicas grant such an id only once.
+  if (isReserved(latin1(id))) return await store.write({ type: "revokeLease", id });
+  const beginning = new Beginning(store, options);
+  beginning.read();
+  for (;;) {
+    const { revision } = beginning;
+    // The deadline is all that protects a later lease without a lock.
+    const result = await store
+      .writeWithin({ type: "revokeLeaseAt", id, revision }, undefined, options)
+      .catch((error: unknown) => {
+        if (codeOf(error) !== "LEVEL_TOO_LOW") throw error;
+        return store.writeWithin({ type: "revokeLease", id }, undefined, options);
+      });
+    if (result.type !== "refused" || result.code !== "CONFLICT") return result;
+    if (!(await beginning.isAfter(revision))) throw timedOut();
+  }
 }
 
 /** The result below `depth` guards; null if one of them has stopped the command. */

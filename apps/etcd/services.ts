@@ -59,7 +59,7 @@ export function servicesOf(
     },
     "etcdserverpb.Lease": {
       LeaseGrant: unary((request) => lease.leaseGrant(request)),
-      LeaseRevoke: unary((request) => lease.leaseRevoke(request)),
+      LeaseRevoke: unary((request, call) => lease.leaseRevoke(request, call)),
       LeaseKeepAlive: streaming((requests, call) => lease.leaseKeepAlive(requests, call)),
       LeaseTimeToLive: unary((request) => lease.leaseTimeToLive(request)),
       LeaseLeases: unary(() => lease.leaseLeases()),

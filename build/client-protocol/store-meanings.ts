@@ -24,6 +24,8 @@ export const COMMAND_MEANINGS: Readonly<Record<StoreCommand["type"], string>> = 
     "Finds or grants a lease of this client that ends [shortly after](../internals/store.md#keys-with-a-ttl) `seconds`.",
   keepLeases: "Restarts the TTLs.",
   revokeLease: "Ends a lease, and deletes its keys.",
+  revokeLeaseAt:
+    "Like `revokeLease`, but refused with CONFLICT if the lease may hold a lock, and none of its keys shows that it existed at `revision`.",
   revokeLeaseOf: "Like `revokeLease`, but only if the lease belongs to the client id `owner`.",
   lease: "Shows a lease and, with `keys`, its keys above `after`.",
   leases: "Lists the leases with ids above `after`. It needs all rights, or a party's main client.",

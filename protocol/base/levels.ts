@@ -117,6 +117,8 @@ export const SINCE = {
   departures: 12,
   /** A write under a `joint` rule is refused for that rule, also if the client has no right to the key. */
   jointRefusals: 12,
+  /** A revocation can spare a later lease with the same id. */
+  datedRevocations: 12,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

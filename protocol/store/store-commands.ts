@@ -151,6 +151,8 @@ export const storeCommandSchema = union({
   shareLease: [37, { seconds: u53 }],
   /** The time that is left of the lease that the key had at `revision`. It must be ordered. From level 9 on. */
   timeLeft: [38, { key, revision: u53 }],
+  /** Like `revokeLease`, but ends no holding of a lease that was granted after `revision`. From level 12 on. */
+  revokeLeaseAt: [40, { id: leaseId, revision: u53 }],
 });
 export type StoreCommand = Infer<typeof storeCommandSchema>;
 export type StoreCommandOf<T extends StoreCommand["type"]> = Extract<StoreCommand, { type: T }>;
@@ -317,6 +319,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   markCompaction: SINCE.compactionMark,
   shareLease: SINCE.sharedLeases,
   timeLeft: SINCE.sharedLeases,
+  revokeLeaseAt: SINCE.datedRevocations,
 };
 
 /**

@@ -225,6 +225,11 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     execute: ({ leases, meter }, command, context) => leases.revoke(command, context, meter.inBatch(context.client)),
     grows: neverGrows,
   },
+  revokeLeaseAt: {
+    access: noKeys,
+    execute: ({ leases, meter }, command, context) => leases.revoke(command, context, meter.inBatch(context.client)),
+    grows: neverGrows,
+  },
   revokeLeaseOf: {
     access: noKeys,
     execute: ({ leases, meter }, command, context) => leases.revokeOf(command, context, meter.inBatch(context.client)),

@@ -42,7 +42,7 @@ import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/
 import { roundedEndMs } from "../../../protocol/store/ttl-step.ts";
 import type { ExecutionContext } from "../contract.ts";
 import { sortedKeys } from "../sorted-tree.ts";
-import type { StoreWrite } from "./contract.ts";
+import type { StoreWrite, Version } from "./contract.ts";
 import { LEASE_SPACE } from "./entries.ts";
 import {
   type BatchTime,
@@ -370,11 +370,12 @@ export class Leases {
     return { type: "leasesKept", seconds };
   }
 
-  revoke({ id }: StoreCommandOf<"revokeLease">, sender: Sender, work: Work): StoreResult {
-    const refusal = this.refusal(latin1(id), sender);
+  revoke(command: StoreCommandOf<"revokeLease" | "revokeLeaseAt">, sender: Sender, work: Work): StoreResult {
+    const id = latin1(command.id);
+    const refusal = this.refusal(id, sender);
     if (refusal) return refusal;
-    if (this.#level() >= SINCE.sharedRevocations && this.#find(latin1(id))?.isShared) return HOLDS_OTHER_KEYS;
-    return answered(() => this.#end(latin1(id), work));
+    if (this.#level() >= SINCE.sharedRevocations && this.#find(id)?.isShared) return HOLDS_OTHER_KEYS;
+    return answered(() => this.#end(id, work, command.type === "revokeLeaseAt" ? command.revision : null));
   }
 
   revokeOf({ id, owner }: StoreCommandOf<"revokeLeaseOf">, sender: Sender, work: Work): StoreResult {
@@ -444,16 +445,29 @@ export class Leases {
 
   /**
    * Deletes as many keys as one command may; the rest are deleted at the end of this and later batches.
-   * @throws Refusal if the batch has deleted too many keys, or the sender may not delete one
+   * @throws Refusal if the batch has deleted too many keys, the sender may not delete one, or the lease may hold a lock
+   * and have been granted after `grantedBy`
    */
-  #end(id: string, work: Work): StoreResult {
+  #end(id: string, work: Work, grantedBy: number | null = null): StoreResult {
     const lease = this.#table.get(id) as Lease;
     this.#access.checkRevocation(this.#store.keysOf(id), work);
     const { keys, more } = this.#firstKeys(lease, DELETED_KEYS_MAX, (key) => work.remove(key));
+    if (grantedBy !== null && !keys.some((key) => this.#hasHadLeaseSince(key, grantedBy))) {
+      const mayHoldLock = more || keys.some((key) => isQueued(this.#table.cluster, key, id));
+      if (mayHoldLock) refuse("CONFLICT", `no key shows that the lease was granted by revision ${grantedBy}`);
+    }
     const revision = this.#store.deleteUnder(id, keys);
     if (more) this.#table.move(lease, OVER);
     else this.#table.remove(lease);
     return { type: "leaseRevoked", revision, deleted: keys.length };
+  }
+
+  /** A key that is queued by its lease has had that lease for its whole life. */
+  #hasHadLeaseSince(key: string, revision: number): boolean {
+    const { createRevision, modRevision, lease } = this.#store.find(key) as Version;
+    const { cluster } = this.#table;
+    if (modRevision <= revision) return true;
+    return createRevision <= revision && isQueued(cluster, key, lease) && !isQueued(cluster, key, "");
   }
 
   #stateOf({ id, owner, seconds, endMs }: Lease): LeaseState {

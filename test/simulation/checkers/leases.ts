@@ -98,7 +98,7 @@ export class LeasesChecker implements ReplayListener {
     }
     if (result.type !== "leaseRevoked" && result.type !== "leasesKept") return;
     const command = decodeStoreCommand(bytes);
-    if (command.type === "revokeLease" || command.type === "revokeLeaseOf") {
+    if (command.type === "revokeLease" || command.type === "revokeLeaseOf" || command.type === "revokeLeaseAt") {
       this.#ends.delete(latin1(command.id));
       this.#times?.revoked(latin1(command.id));
     }

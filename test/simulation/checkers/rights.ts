@@ -162,6 +162,7 @@ export function leasesUsedBy(command: StoreCommand, result: StoreResult): string
     }
     case "revokeLease":
     case "revokeLeaseOf":
+    case "revokeLeaseAt":
     case "lease":
       return [latin1(command.id)];
     case "txn": {

@@ -57,8 +57,21 @@ export class EtcdProgram {
       }
       if (session.isOver) continue;
       session.isOver = true;
-      await this.#call("revokes its lease", ({ server }) => server.leases.leaseRevoke({ ID: session.id }));
+      await this.#revoke(session);
     }
+  }
+
+  async #revoke({ id, grant }: Session): Promise<void> {
+    const revoke = ({ server, signal }: Via) => server.leases.leaseRevoke({ ID: id }, callOf(signal));
+    this.#scene.judge.revoking(grant);
+    if (!(await this.#call("revokes its lease", revoke, this.#releaseSignal())))
+      await this.#call("revokes its lease again", revoke);
+  }
+
+  /** The client sends a request again after a while, so a leader can only keep one that is given up before. */
+  #releaseSignal(): AbortSignal | undefined {
+    const scene = this.#scene;
+    return scene.onWrite("release") ? scene.abortAfter(10 + scene.random.below(100)) : this.#deadline();
   }
 
   async #openSession(): Promise<Session | null> {
@@ -145,10 +158,12 @@ export class EtcdProgram {
 
   async #release(session: Session, contender: Contender, style: Style): Promise<boolean> {
     const scene = this.#scene;
-    if (style === "Node's election") session.isOver = true;
+    if (style === "Node's election") {
+      session.isOver = true;
+      scene.judge.revoking(session.grant);
+    }
     for (let count = 1; ; count++) {
-      // The client sends a request again after a while, so a leader can only keep one that is given up before.
-      const signal = scene.onWrite("release") ? scene.abortAfter(10 + scene.random.below(100)) : this.#deadline();
+      const signal = this.#releaseSignal();
       if (await this.#call(`releases ${contender.key}`, (via) => contender.release(via), signal)) return true;
       scene.reach("a release fails");
       if (count === RELEASES_MAX || scene.random.chance(0.4)) return false;

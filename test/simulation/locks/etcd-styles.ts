@@ -146,8 +146,8 @@ class NodeElection extends GoElection {
     return `${this.name}/${this.lease.toString(10)}`;
   }
 
-  override release({ server }: Via): Promise<unknown> {
-    return server.leases.leaseRevoke({ ID: this.lease });
+  override release({ server, signal }: Via): Promise<unknown> {
+    return server.leases.leaseRevoke({ ID: this.lease }, callOf(signal));
   }
 
   protected override waitsBelow(enteredAt: number): number {

@@ -49,6 +49,7 @@ export class Judge {
   readonly #note: (text: string) => void;
   readonly #holdings: Holding[] = [];
   readonly #unreleased = new Set<Holding>();
+  readonly #revoked = new Set<Grant>();
   readonly #tokens = new Map<string, number>();
   /** Since when nothing has blocked each. */
   readonly #waiters = new Map<Waiter, number | null>();
@@ -100,6 +101,11 @@ export class Judge {
       );
     this.#unreleased.delete(holding);
     return this.#ledger.revision;
+  }
+
+  /** Call it before the first attempt of an etcd program to revoke its lease. */
+  revoking(grant: Grant | undefined): void {
+    if (grant) this.#revoked.add(grant);
   }
 
   /** A release that should delete the key has succeeded. */
@@ -174,7 +180,10 @@ export class Judge {
 
   /** It has lost the lock in a way that programs must expect. */
   #isExcused(holding: Holding): boolean {
-    const by = this.#lifeOf(holding)?.end?.by;
+    const { by, revoker } = this.#lifeOf(holding)?.end ?? {};
+    // The revocation was meant for an earlier lease with this id.
+    const { lease } = holding;
+    if (lease && isChosen(lease) && revoker && revoker !== this.#operator && !this.#revoked.has(lease)) return false;
     return holding.lease?.ended === true || by === "its lease" || by === this.#operator;
   }
 }

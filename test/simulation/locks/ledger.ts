@@ -31,7 +31,12 @@ export interface Life {
   lease: Grant | null;
   /** The ids of all leases that it has had. */
   readonly leases: Set<string>;
-  end: { readonly revision: number; readonly by: Digest | "its lease" | null } | null;
+  end: {
+    readonly revision: number;
+    readonly by: Digest | "its lease" | null;
+    /** The client whose command has ended the key with its lease. */
+    readonly revoker: Digest | null;
+  } | null;
 }
 
 export class Ledger {
@@ -117,7 +122,8 @@ export class Ledger {
     const client = by?.client ?? null;
     const before = this.#present.get(key);
     if (before && before.createRevision !== version?.createRevision) {
-      before.end = { revision, by: before.lease?.ended ? "its lease" : client };
+      const isOver = before.lease?.ended === true;
+      before.end = { revision, by: isOver ? "its lease" : client, revoker: isOver ? client : null };
       this.#present.delete(key);
       for (const resolve of this.#deletionWaits.get(before) ?? []) resolve();
       this.onChanged(before);

@@ -1,14 +1,15 @@
 /** A release that is executed long after it has failed does not end a later holding with the same lease. */
 import { expect, test, vi } from "vitest";
-import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../../../protocol/base/levels.ts";
+import { TXN_DEPTH_MAX } from "../../../../protocol/base/limits.ts";
 import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";
 
 const name = base64("l");
 
-async function started(chosenId: string) {
-  const service = await connectedToService(() => LEVEL_NEWEST);
+async function started(chosenId: string, level = LEVEL_NEWEST) {
+  const service = await connectedToService(() => level);
   const [one, other] = [await startApiServer([], service), await startApiServer([], service)];
   const granting = one.start("etcdserverpb.Lease/LeaseGrant", { ID: chosenId, TTL: 600 }, new AbortController().signal);
   const lease: string = (await awaitResult(one.clock, granting, 500)).ID;
@@ -32,7 +33,7 @@ async function started(chosenId: string) {
       one.call("etcdserverpb.KV/Txn", { compare: created(revision), success: [{ request_delete_range: { key } }] }),
   };
   const read = async (): Promise<Answer> => (await one.call("etcdserverpb.KV/Range", { key })).kvs[0];
-  return { cluster: service.cluster, kv: service.kv, one, other, lease, takes, releases, read };
+  return { kv: service.kv, one, other, lease, takes, releases, read };
 }
 
 const cases = ["0", "66"].flatMap((id) =>
@@ -146,10 +147,11 @@ test.for(["0", "66"])("a slow Unlock of lease %s succeeds through a server that 
   expect((await other.call("etcdserverpb.KV/Range", { key: base64(key) })).kvs).toEqual([]);
 });
 
-test("a key that is named after its lease can be deleted while its owner keeps putting it", async () => {
-  const { kv, one, takes, releases, read } = await started("0");
+test.for(["0", "66"])("the key of lease %s is deleted in the first pause between its owner's puts", async (id) => {
+  const { kv, one, takes, releases, read } = await started(id);
   const { key } = await takes.Lock();
-  precedeWrites(one, () => kv.put(key, "alive", { keepTtl: true }));
+  let left = 20;
+  precedeWrites(one, async () => left-- > 0 && kv.put(key, "alive", { keepTtl: true }));
   expect([(await releases.DeleteRange()).deleted, await read()]).toEqual([1, undefined]);
 });
 
@@ -171,26 +173,84 @@ test("a transaction deletes many numbered keys, although they keep being created
   expect(await awaitResult(one.clock, kv.count(), 500)).toBe(0);
 });
 
-test("an Unlock never compares only the creation of a key that keeps being written", async () => {
-  const { kv, one, takes, read } = await started("0");
-  const { key } = await takes.Lock();
-  const pause = () => new Promise<void>((resolve) => one.clock.after(100, resolve));
-  precedeWrites(one, () => pause().then(() => kv.put(key, "again", { keepTtl: true })));
-  const unlocking = one.start("v3lockpb.Lock/Unlock", { key: base64(key) }, new AbortController().signal);
-  await expect(awaitResult(one.clock, unlocking, 3_000)).rejects.toThrow("timed out");
-  expect(await read()).toBeDefined();
-});
+test.for(["Unlock", "DeleteRange"] as const)(
+  "no attempt of a %s that a steady writer has defeated can end a later holding",
+  async (release) => {
+    const { kv, one, takes, read } = await started("0");
+    const { key } = await takes.Lock();
+    const write = one.store.write.bind(one.store);
+    const pause = () => new Promise<void>((resolve) => one.clock.after(100, resolve));
+    precedeWrites(one, () => pause().then(() => kv.put(key, "again", { keepTtl: true })));
+    const method = release === "Unlock" ? "v3lockpb.Lock/Unlock" : "etcdserverpb.KV/DeleteRange";
+    const releasing = one.start(method, { key: base64(key) }, new AbortController().signal);
+    await expect(awaitResult(one.clock, releasing, 3_000)).rejects.toThrow("timed out");
+    await takes.Lock();
+    for (const [command] of vi.mocked(one.store.write).mock.calls) await awaitResult(one.clock, write(command), 500);
+    expect(await read()).toBeDefined();
+  },
+);
 
-test("a deletion of many numbered keys that is held up for long spares a lock that was taken meanwhile", async () => {
-  const { cluster, one, takes, read } = await started("66");
-  const success = ["l/42", "job/10", "job/11"].map((key) => ({ request_delete_range: { key: base64(key) } }));
+const deletionsOf = (keys: readonly string[]) => keys.map((key) => ({ request_delete_range: { key: base64(key) } }));
+const numbered = (length: number) => Array.from({ length }, (_, at) => `job/${10 + at}`);
+
+test.for([2, 1_000])("a late deletion of a lock's absent key among %i numbered ones spares a holder", async (count) => {
+  const { one, takes, read } = await started("66");
+  const success = deletionsOf([...numbered(count), "l/42"]);
   const write = vi.spyOn(one.store, "write").mockRejectedValueOnce(new Error("held back"));
   await expect(one.call("etcdserverpb.KV/Txn", { success })).rejects.toThrow("held back");
   await takes.Lock();
-  cluster.paused = true;
-  one.store.write(...(write.mock.calls[0] as Parameters<typeof one.store.write>)).catch(String);
-  await one.clock.advance(16_000);
-  cluster.resume();
-  await one.clock.advance(1_000);
+  await awaitResult(one.clock, one.store.write(write.mock.calls[0]?.[0] as never), 500);
   expect(await read()).toBeDefined();
+  await one.call("etcdserverpb.KV/Txn", { success });
+  expect(await read()).toBeUndefined();
+});
+
+test("a transaction without room for the guards of its numbered keys is refused", async () => {
+  const { one } = await started("0");
+  const nested = (key: string) =>
+    Array.from({ length: TXN_DEPTH_MAX - 1 }).reduce((inner) => ({ success: [{ request_txn: inner }] }), {
+      success: deletionsOf([key]),
+    }) as object;
+  await one.call("etcdserverpb.KV/Txn", nested("job/x"));
+  await expect(one.call("etcdserverpb.KV/Txn", nested("job/10"))).rejects.toThrow("too many operations");
+});
+
+const REVOKE = "etcdserverpb.Lease/LeaseRevoke";
+
+test.for(["Lock", "Campaign", "a library"] as const)(
+  "a late revocation spares what %s took with a later lease of the same id",
+  async (take) => {
+    const { one, other, lease, takes, read } = await started("66");
+    await takes[take]();
+    const write = vi.spyOn(one.store, "write").mockRejectedValueOnce(new Error("held back"));
+    await expect(one.call(REVOKE, { ID: lease })).rejects.toThrow("held back");
+    await other.call(REVOKE, { ID: lease });
+    await other.call("etcdserverpb.Lease/LeaseGrant", { ID: lease, TTL: 600 });
+    await takes[take]();
+    await awaitResult(one.clock, one.store.write(write.mock.calls[0]?.[0] as never), 500);
+    expect(await read()).toBeDefined();
+  },
+);
+
+test("a slow revocation of a chosen id succeeds through a server that has not seen the Lock", async () => {
+  const { one, lease, takes, read } = await started("66");
+  await takes.Lock();
+  precedeWrites(one, () => new Promise<void>((resolve) => one.clock.after(1_500, resolve)));
+  await awaitResult(one.clock, one.start(REVOKE, { ID: lease }, new AbortController().signal), 5_000);
+  expect(await read()).toBeUndefined();
+});
+
+test.for(["l/42", "plain"])("a chosen id is revoked while its only key %s is put again and again", async (key) => {
+  const { kv, one, other, lease } = await started("66");
+  await other.call("etcdserverpb.KV/Put", { key: base64(key), lease });
+  precedeWrites(one, () => kv.put(key, "alive", { keepTtl: true }));
+  await one.call(REVOKE, { ID: lease });
+  expect(await awaitResult(one.clock, kv.count(), 500)).toBe(0);
+});
+
+test("a chosen id is revoked at the level of the last release", async () => {
+  const { one, lease, takes, read } = await started("66", SINCE.datedRevocations - 1);
+  await takes.Lock();
+  await one.call(REVOKE, { ID: lease });
+  expect(await read()).toBeUndefined();
 });

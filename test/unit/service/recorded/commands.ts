@@ -14,6 +14,7 @@ import { LEVEL_2 } from "../../../support/levels.ts";
 type Type = Exclude<
   StoreCommand["type"],
   | "revokeLeaseOf"
+  | "revokeLeaseAt"
   | "raiseRevision"
   | "now"
   | "stamped"
