@@ -1,5 +1,5 @@
 /**
- * Random requests for rules, quotas, added clients and space reports (level 7), and for what levels 8 to 10 add. The
+ * Random requests for rules, quotas, added clients and space reports (level 7), and for what later levels add. The
  * rule of commands.ts applies, too.
  */
 
@@ -17,7 +17,7 @@ import { encodeSpaceReport } from "../../../../protocol/ordering/space-report.ts
 import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
 import { KEY_COUNT_TARGET, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
-import { LEVEL_8, LEVEL_9 } from "../../../support/levels.ts";
+import { LEVEL_8, LEVEL_9, LEVEL_12 } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, CLUSTER } from "../fixtures.ts";
 import { jointWrite, successor, type Writes } from "../rules/fixture.ts";
 import type { Known } from "./commands.ts";
@@ -135,8 +135,30 @@ export class Parties {
     ]);
   }
 
+  /** The keys are named after the chosen id. */
+  #commandOfLevel12({ revision, leases }: Known): StoreCommand {
+    const random = this.#random;
+    const id = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1 + random.below(2));
+    const key = utf8(`${random.pick(["a", "b", "n", "n"])}/${id.at(-1)}`);
+    const set = (lease: Uint8Array) => ({ type: "set", key, value: EMPTY, lease, ifRevision: null }) as const;
+    const newest = leases.at(-1) ?? id;
+    return random.pick<StoreCommand>([
+      { type: "grantLease", id, seconds: 600 },
+      { type: "grantLease", id, seconds: 5 },
+      set(id),
+      set(id),
+      set(EMPTY),
+      { type: "delete", key, ifRevision: null },
+      { type: "revokeLeaseAt", id, revision: random.pick([0, 0, revision]) },
+      { type: "shareLease", seconds: 3_600 },
+      { type: "keepLeases", ids: [newest] },
+      { type: "revokeLease", id: newest },
+    ]);
+  }
+
   command(client: Digest, level: number, known: Known): StoreCommand {
     const random = this.#random;
+    if (level >= LEVEL_12 && random.chance(0.4)) return this.#commandOfLevel12(known);
     if (level >= LEVEL_9 && random.chance(0.35)) return this.#commandOfLevel9(known);
     if (level >= LEVEL_8 && random.chance(0.4)) return this.#commandOfLevel8(client, known);
     const [key, app] = [random.pick(KEYS), random.pick(APPS)];
