@@ -111,6 +111,7 @@ const examples = [
   [{ type: "revokeLease", id }, "refused"],
   [{ type: "grantLease", id, seconds: 5 }, "leaseGranted"],
   [{ type: "revokeLeaseOf", id, owner }, "leaseRevoked"],
+  [{ type: "grantLease", id, seconds: 5 }, "leaseGranted"],
   [{ type: "revokeLeaseAt", id, revision: 7 }, "leaseRevoked"],
   [{ type: "shareLease", seconds: 3_600 }, "leaseShared"],
 
