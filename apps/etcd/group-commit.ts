@@ -1,5 +1,5 @@
 /**
- * Group commit for a busy API server (decision 105). The leader fills a batch by waiting for sessions, but all of
+ * Group commit for a busy API server (decision 075). The leader fills a batch by waiting for sessions, but all of
  * etcd's clients share one session, so the wait has to happen here. A group is half of the concurrent writers: the
  * cluster orders one half while the API server responds to the other.
  *
