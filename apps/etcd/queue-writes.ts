@@ -21,8 +21,10 @@ import { only } from "./key-range.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
 import { branch } from "./together.ts";
 
-/** Later, the client may have given up unnoticed, and have taken the lock again through another server. */
-const RETRY_MS_MAX = 1_000;
+/** In a longer stall, the client may have given up unnoticed, and have taken the lock again through another server. */
+const STALL_MS_MAX = 1_000;
+/** How long a release competes with the writers of its key. */
+const RETRY_MS_MAX = 5_000;
 
 export function compare(
   key: Uint8Array,
@@ -49,13 +51,15 @@ class Beginning {
   readonly #store: Store;
   readonly #options: CallOptions;
   readonly #endsAt: number;
+  #heardAt: number;
   #reading: Promise<void> | null = null;
 
   constructor(store: Store, options: CallOptions) {
     this.revision = store.revision;
     this.#store = store;
     this.#options = options;
-    this.#endsAt = store.monotonicMs() + RETRY_MS_MAX;
+    this.#heardAt = store.monotonicMs();
+    this.#endsAt = this.#heardAt + RETRY_MS_MAX;
   }
 
   /** The server's revision may be outdated. A read is quick even if writes are slow. */
@@ -78,11 +82,13 @@ class Beginning {
   }
 
   get #isYoung(): boolean {
-    return this.#store.monotonicMs() < this.#endsAt;
+    return this.#store.monotonicMs() < Math.min(this.#endsAt, this.#heardAt + STALL_MS_MAX);
   }
 
   #learn(): void {
-    if (this.#isYoung) this.revision = this.#store.revision;
+    if (!this.#isYoung) return;
+    this.revision = this.#store.revision;
+    this.#heardAt = this.#store.monotonicMs();
   }
 }
 

@@ -133,7 +133,7 @@ class Watches {
 
   async #beginOf(request: CreateRequest): Promise<Beginning> {
     // An empty key means the first possible key.
-    const bounds = boundsOf(request.key.length > 0 ? request : { ...request, key: Uint8Array.of(0) });
+    const bounds = boundsOf(request.key.length > 0 ? request : { key: Uint8Array.of(0), range_end: request.range_end });
     if (bounds.to && compareBytes(bounds.from, bounds.to) >= 0) throw new Error("mvcc: watcher range is empty");
     const start = numberOf(request.start_revision);
     if (start < 0) throw compacted();

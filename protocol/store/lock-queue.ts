@@ -47,6 +47,12 @@ export function isQueued(cluster: Digest, key: string, lease: string): boolean {
   return leasesNamedBy(key).some((id) => id === lease || isNamed(cluster, id));
 }
 
+/** Whether it is queued only because it has this lease. */
+export function isQueuedByLease(cluster: Digest, key: string, lease: string): boolean {
+  const ids = leasesNamedBy(key);
+  return ids.includes(lease) && !ids.some((id) => isNamed(cluster, id));
+}
+
 function isNamed(cluster: Digest, id: string): boolean {
   return (reservedIndexOf(cluster, id) ?? NAMED_IDS) < NAMED_IDS;
 }

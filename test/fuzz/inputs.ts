@@ -279,6 +279,7 @@ export class Inputs {
       { type: "now" },
       { type: "name", client: new Uint8Array(32) },
       { type: "revokeLeaseOf", id: leases.at(-1) ?? utf8("lease--1"), owner: new Uint8Array(32) },
+      { type: "revokeLeaseAt", id: leases.at(-1) ?? utf8("lease--1"), revision },
       { type: "stamped", command: { type: "getAt", key, revision } },
       { type: "stamped", command: { type: "versions", key, below: 0, limit: 0, keysOnly: false } },
     ];

@@ -35,7 +35,7 @@ import {
 import { recall } from "../../../protocol/base/memo.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
 import { coversKey } from "../../../protocol/store/key-ranges.ts";
-import { isQueued } from "../../../protocol/store/lock-queue.ts";
+import { isQueued, isQueuedByLease } from "../../../protocol/store/lock-queue.ts";
 import { LEASE_CHOSEN_TEXT, LEASE_ENDED_TEXT, LEASE_SHARED_TEXT } from "../../../protocol/store/refusal-messages.ts";
 import { keyText } from "../../../protocol/store/refusal-text.ts";
 import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
@@ -298,7 +298,8 @@ export class Leases {
     const { cluster } = this.#table;
     for (const { key, value, lease } of writes) {
       const before = value === null ? lease : (this.#store.find(key)?.lease ?? lease);
-      if (before === lease || isQueued(cluster, key, before) === isQueued(cluster, key, lease)) continue;
+      if (before === lease || !(isQueuedByLease(cluster, key, before) || isQueuedByLease(cluster, key, lease)))
+        continue;
       const why = "a key that is named after its lease is in a lock's queue, which a write cannot join or leave";
       refuse("INVALID_ARGUMENT", `${keyText(key)} must keep its lease or lack of one: ${why}; delete the key first`);
     }
@@ -465,9 +466,7 @@ export class Leases {
   /** A key that is queued by its lease has had that lease for its whole life. */
   #hasHadLeaseSince(key: string, revision: number): boolean {
     const { createRevision, modRevision, lease } = this.#store.find(key) as Version;
-    const { cluster } = this.#table;
-    if (modRevision <= revision) return true;
-    return createRevision <= revision && isQueued(cluster, key, lease) && !isQueued(cluster, key, "");
+    return (isQueuedByLease(this.#table.cluster, key, lease) ? createRevision : modRevision) <= revision;
   }
 
   #stateOf({ id, owner, seconds, endMs }: Lease): LeaseState {

@@ -148,11 +148,13 @@ test.for(["0", "66"])("a slow Unlock of lease %s succeeds through a server that 
 });
 
 test.for(["0", "66"])("the key of lease %s is deleted in the first pause between its owner's puts", async (id) => {
-  const { kv, one, takes, releases, read } = await started(id);
+  const { kv, one, takes, read } = await started(id);
   const { key } = await takes.Lock();
   let left = 20;
-  precedeWrites(one, async () => left-- > 0 && kv.put(key, "alive", { keepTtl: true }));
-  expect([(await releases.DeleteRange()).deleted, await read()]).toEqual([1, undefined]);
+  const pause = () => new Promise<void>((resolve) => one.clock.after(150, resolve));
+  precedeWrites(one, () => pause().then(() => left-- > 0 && kv.put(key, "alive", { keepTtl: true })));
+  const deleting = one.start("etcdserverpb.KV/DeleteRange", { key: base64(key) }, new AbortController().signal);
+  expect([(await awaitResult(one.clock, deleting, 6_000)).deleted, await read()]).toEqual([1, undefined]);
 });
 
 test("a Lock that can never be granted says which key blocks it, and leaves the queue", async () => {
@@ -183,7 +185,7 @@ test.for(["Unlock", "DeleteRange"] as const)(
     precedeWrites(one, () => pause().then(() => kv.put(key, "again", { keepTtl: true })));
     const method = release === "Unlock" ? "v3lockpb.Lock/Unlock" : "etcdserverpb.KV/DeleteRange";
     const releasing = one.start(method, { key: base64(key) }, new AbortController().signal);
-    await expect(awaitResult(one.clock, releasing, 3_000)).rejects.toThrow("timed out");
+    await expect(awaitResult(one.clock, releasing, 6_000)).rejects.toThrow("timed out");
     await takes.Lock();
     for (const [command] of vi.mocked(one.store.write).mock.calls) await awaitResult(one.clock, write(command), 500);
     expect(await read()).toBeDefined();
@@ -253,4 +255,13 @@ test("a chosen id is revoked at the level of the last release", async () => {
   await takes.Lock();
   await one.call(REVOKE, { ID: lease });
   expect(await read()).toBeUndefined();
+});
+
+test("a key whose name stands for two lease ids cannot move between them", async () => {
+  const { one, lease, takes } = await started("66");
+  await takes.Lock();
+  await one.call("etcdserverpb.Lease/LeaseGrant", { ID: 42, TTL: 600 });
+  const put = (id: string) => one.call("etcdserverpb.KV/Put", { key: base64("l/42"), lease: id });
+  await expect(put("42")).rejects.toThrow("must keep its lease");
+  await put(lease);
 });

@@ -215,3 +215,11 @@ test("an etcd watch is not ended by the compaction of a cancelled watch with the
   expect(stream.answers.map(({ canceled }) => canceled)).toEqual([false, true, false]);
   stream.cancel();
 });
+
+test("an etcd watch without a key watches the first possible key", async () => {
+  const apiServer = await startApiServer();
+  const stream = apiServer.stream(WATCH);
+  await create(stream, { watch_id: 1 });
+  await put(apiServer, "\0", "1");
+  expect(eventsOf(stream, 1)).toEqual(["\0=1@1"]);
+});
