@@ -5,7 +5,7 @@
  */
 
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type DiskShortage, diskSpaceSync, FEW_INODES, shortageOf } from "../../platform/disk-space.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { damaged, failed, type StoreName } from "../base/byte-store.ts";
@@ -86,7 +86,7 @@ export function lockedError(store: StoreName, path: string, cause?: unknown): Qu
 export function openError(store: StoreName, path: string, cause: unknown): QuorateError {
   const { code, text } = levelCause(cause);
   if (code === "LEVEL_LOCKED") return lockedError(store, path, cause);
-  if (code !== "LEVEL_IO_ERROR") return damaged(store, `LevelDB cannot open it (${text})`, {}, cause);
+  if (code === "LEVEL_CORRUPTION") return damaged(store, `LevelDB cannot open it (${text})`, {}, cause);
   return systemError({ store, path, what: "could not be opened" }, cause);
 }
 
@@ -111,8 +111,11 @@ export function systemError(
   { store, path, what }: { store: StoreName; path: string; what: string },
   cause: unknown,
 ): QuorateError {
-  const shortage = NO_SPACE.includes(errnoOf(cause)) ? (measuredShortage(path) ?? "bytes") : shortageIn(path);
-  if (!shortage) return failed(store, `${what} (${levelCause(cause).text})`, cause);
+  const { code, text } = levelCause(cause);
+  // There may have been no space for the store's directory.
+  const at = existsSync(path) ? path : dirname(path);
+  const shortage = NO_SPACE.includes(code) ? (measuredShortage(at) ?? "bytes") : shortageIn(at);
+  if (!shortage) return failed(store, `${what} (${text})`, cause);
   const full = shortage === "bytes" ? "is full" : `is full (${FEW_INODES})`;
   return new QuorateError(
     "STORAGE_FULL",
