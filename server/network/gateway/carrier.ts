@@ -2,6 +2,7 @@
  * The interfaces between the rules of client-session.ts and a WebSocket server, which only moves bytes: gateway-uws.ts,
  * gateway-ws.ts, or one of these on a thread (thread/). A *carrier* is one WebSocket.
  */
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { NoiseKeys } from "../../../protocol/crypto/noise.ts";
 import type { ListenOptions } from "../base/listening.ts";
 
@@ -24,8 +25,8 @@ export interface Carrier {
 }
 
 export interface CarrierEncryption {
-  /** From now on, the carrier encrypts and decrypts all frames. */
-  begin(keys: NoiseKeys): void;
+  /** From now on, the carrier encrypts and decrypts all frames, and charges unfinished ones to `account`. */
+  begin(keys: NoiseKeys, account: Digest): void;
   acceptGcm(): void;
 }
 
@@ -33,6 +34,8 @@ export interface Receiver {
   /** True after the carrier's `end`, or after `gone`. */
   readonly closed: boolean;
   readonly authenticated: boolean;
+  /** Proven only once `authenticated`. */
+  readonly account: Digest;
   /** `bytes` is valid only during the call. */
   received(bytes: Uint8Array, isBinary: boolean): void;
   /** The connection was lost, or the server closed it for a `fault`: a message that is too large, or bad framing. */

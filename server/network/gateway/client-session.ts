@@ -134,7 +134,8 @@ export class ClientSession implements ClientConnection, Receiver {
 
   /** Completes the handshake. A carrier that can encrypt does so from now on. */
   welcome(): void {
-    if (this.send(WELCOME) && this.#carrier.encryption) this.encryption.handOver(this.#carrier.encryption);
+    if (this.send(WELCOME) && this.#carrier.encryption)
+      this.encryption.handOver(this.#carrier.encryption, this.account);
   }
 
   get queuedBytes(): number {

@@ -36,6 +36,7 @@ import type { Carrier, CarrierLimits, Receivers } from "./carrier.ts";
 import { ClientSession, type Question, type SessionOwner } from "./client-session.ts";
 import { FloodGuard } from "./flood-guard.ts";
 import { GatewayEncryption } from "./gateway-encryption.ts";
+import { largestHolder } from "./largest-holder.ts";
 import { SealedQueue, type SessionTime } from "./sealed-queue.ts";
 import { WasteLimit } from "./waste-limit.ts";
 
@@ -359,17 +360,4 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
       else session.fail("UNAUTHENTICATED", "HANDSHAKE_TIMEOUT");
     }
   }
-}
-
-/** Sums by account first, or one account's many slow connections would displace another's large reply. */
-function largestHolder(held: ReadonlyMap<ClientSession, number>): ClientSession | undefined {
-  const byAccount = new Map<Digest, number>();
-  for (const [{ account }, bytes] of held) byAccount.set(account, (byAccount.get(account) ?? 0) + bytes);
-  let largest: { session: ClientSession; bytes: number; accountBytes: number } | undefined;
-  for (const [session, bytes] of held) {
-    const accountBytes = byAccount.get(session.account) ?? 0;
-    if (!largest || (accountBytes - largest.accountBytes || bytes - largest.bytes) > 0)
-      largest = { session, bytes, accountBytes };
-  }
-  return largest?.session;
 }

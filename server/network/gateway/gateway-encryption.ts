@@ -46,9 +46,9 @@ export class GatewayEncryption {
    * Gives the keys to the carrier. Must directly follow the WELCOME, so that no counter is used twice. From
    * then on only the carrier decrypts, and `received` returns null.
    */
-  handOver(carrier: CarrierEncryption): void {
+  handOver(carrier: CarrierEncryption, account: Digest): void {
     if (!this.#keys) return;
-    carrier.begin(this.#keys);
+    carrier.begin(this.#keys, account);
     this.#keys = null;
     this.#cipher = null;
     this.#carrier = carrier;

@@ -11,7 +11,7 @@ import type { Carrier, GatewayServer, GatewayServerOptions, Receiver } from "./c
 import type { Pem } from "./certificate.ts";
 import { LingerBudget } from "./linger-budget.ts";
 import { acceptTls } from "./tls-detection.ts";
-import { STRANGERS_UNFINISHED_BYTES_MAX, UnfinishedMessages } from "./unfinished-messages.ts";
+import { type Holder, heldBytes, STRANGERS_UNFINISHED_BYTES_MAX, UnfinishedMessages } from "./unfinished-messages.ts";
 
 const SEND = { binary: true, compress: false, fin: true } as const;
 /** How long clients have to read the close frame before their connections are cut. */
@@ -27,15 +27,8 @@ const SHORT_BYTES_MAX = 125;
 const HEADER_BYTES_MAX = 4;
 /** Chromium divides a message of 1.5 MiB into up to about 70. Each takes heap, even if it has one byte. */
 const FRAGMENTS_MAX = 256;
-const FRAGMENT_BYTES = 256;
-const FRAGMENT_HEADER_BYTES_MIN = 6;
-/** The heap that `ws` needs to keep the bytes of one read. */
-const READ_BYTES = 512;
 /** Pings and pongs between two checks for idle connections. */
 const CONTROL_FRAMES_MAX = 64;
-
-/** With the shortest header and its mask. */
-const wireBytes = ({ length }: Buffer): number => length + (length <= SHORT_BYTES_MAX ? 6 : length <= 0xffff ? 8 : 14);
 
 /**
  * Joins frames with their WebSocket headers. `ws` would write each header separately, which adds a tenth to the cost of
@@ -131,49 +124,42 @@ class WsCarrier implements Carrier {
   }
 }
 
-type Cut = (fault: string) => void;
-
-/** Passes a connection's messages to its session, and charges what is not a whole message. */
+/** Passes a connection's messages to its session, and charges what is not a whole message until the socket closes. */
 function receive(
   carrier: WsCarrier,
   session: Receiver,
-  budgets: Record<"strangers" | "clients", UnfinishedMessages<Cut>>,
+  budgets: Record<"strangers" | "clients", UnfinishedMessages>,
 ): void {
   const { socket, stream } = carrier;
-  let budget: UnfinishedMessages<Cut> | null = null;
-  let [unfinished, reads, lastRead] = [0, 0, 0];
-  const release = (): void => {
-    budget?.release(cut);
-    budget = null;
-  };
-  const cut: Cut = (fault) => {
+  let budget: UnfinishedMessages | null = null;
+  const cut = (fault: string): void => {
     session.gone(fault);
     socket.terminate();
   };
-  const control = (data: Buffer): void => {
-    unfinished -= wireBytes(data);
+  const holder: Holder = {
+    // A stranger's account is only a claim.
+    get account() {
+      return session.authenticated ? session.account : "";
+    },
+    evict: () => cut("TOO_SLOW"),
+  };
+  const release = (): void => {
+    budget?.release(holder);
+    budget = null;
+  };
+  const control = (): void => {
     if (++carrier.controlFrames > CONTROL_FRAMES_MAX) cut("FLOOD");
   };
-  stream.prependListener("data", ({ length }: Buffer) => {
-    lastRead = length;
-    unfinished += length;
-  });
   socket.on("ping", control).on("pong", control).on("close", release);
-  socket.on("message", (data: Buffer, isBinary: boolean) => {
-    // Fragments have further headers, but the next message can have begun only in this read.
-    unfinished = Math.min(unfinished - wireBytes(data), lastRead);
-    reads = 0;
-    release();
-    session.received(data, isBinary);
-  });
+  socket.on("message", (data: Buffer, isBinary: boolean) => session.received(data, isBinary));
+  // Runs after `ws` has parsed the read, also if the read ended the connection.
   stream.on("data", () => {
-    if (unfinished <= 0) return release();
+    const bytes = heldBytes(socket);
+    if (bytes === 0) return release();
     const due = session.authenticated ? budgets.clients : budgets.strangers;
     if (due !== budget) release();
     budget = due;
-    // `ws` does not say how many fragments it holds.
-    const fragments = Math.min(FRAGMENTS_MAX, Math.floor(unfinished / FRAGMENT_HEADER_BYTES_MIN));
-    due.hold(cut, unfinished + ++reads * READ_BYTES + fragments * FRAGMENT_BYTES);
+    due.hold(holder, bytes);
   });
 }
 
@@ -188,10 +174,9 @@ export async function openWsGateway(
   const { limits } = sessions;
   const carriers = new Set<WsCarrier>();
   const linger = new LingerBudget();
-  const evict = (cut: Cut): void => cut("TOO_SLOW");
   const budgets = {
-    strangers: new UnfinishedMessages(STRANGERS_UNFINISHED_BYTES_MAX, evict),
-    clients: new UnfinishedMessages(limits.queuesBytesMax, evict),
+    strangers: new UnfinishedMessages(STRANGERS_UNFINISHED_BYTES_MAX),
+    clients: new UnfinishedMessages(limits.queuesBytesMax),
   };
   const server = createServer({
     shouldUpgradeCallback,

@@ -1,30 +1,60 @@
 /**
- * Bounds what `ws` holds for messages that have not arrived whole. The oldest one loses its connection, because a
- * correct client finishes its message as fast as its link allows.
+ * Bounds what `ws` holds for messages that have not arrived whole. The account with the most loses the connection with
+ * its largest.
  */
+import type { WebSocket } from "ws";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { largestHolder } from "./largest-holder.ts";
 
 /** Far more than all handshakes that can be in progress. */
 export const STRANGERS_UNFINISHED_BYTES_MAX = 8 * 1024 * 1024;
+/** The heap that `ws` needs to keep one read or one fragment. */
+export const BUFFER_BYTES = 512;
 
-export class UnfinishedMessages<Holder> {
-  /** In the order in which the messages began. */
+/** Private fields of the pinned version of `ws`. unfinished-messages.test.ts fails if their meaning changes. */
+interface Parser {
+  /** Unparsed reads, and their total length. Only the first can be the rest of a larger one. */
+  readonly _buffers: readonly Buffer[];
+  readonly _bufferedBytes: number;
+  /** Copies of the finished fragments, and their total length. */
+  readonly _fragments: readonly Buffer[];
+  readonly _messageLength: number;
+  /** The mask of an unfinished frame: a view of the read that brought it. */
+  readonly _mask: Buffer | undefined;
+}
+
+/** The memory that a socket's parser keeps alive between two reads. Takes constant time. */
+export function heldBytes(socket: WebSocket): number {
+  const parser = (socket as unknown as { _receiver: Parser })._receiver;
+  const { _buffers: reads, _fragments: fragments, _mask: mask } = parser;
+  const first = reads[0];
+  let bytes = parser._bufferedBytes + parser._messageLength + (reads.length + fragments.length) * BUFFER_BYTES;
+  if (first) bytes += first.buffer.byteLength - first.length;
+  if (mask && mask.buffer !== first?.buffer) bytes += mask.buffer.byteLength + BUFFER_BYTES;
+  return bytes;
+}
+
+export interface Holder {
+  readonly account: Digest;
+  evict(): void;
+}
+
+export class UnfinishedMessages {
   readonly #held = new Map<Holder, number>();
   readonly #bytesMax: number;
-  readonly #evict: (holder: Holder) => void;
   #bytes = 0;
 
-  constructor(bytesMax: number, evict: (holder: Holder) => void) {
+  constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
-    this.#evict = evict;
   }
 
   hold(holder: Holder, bytes: number): void {
     this.#bytes += bytes - (this.#held.get(holder) ?? 0);
     this.#held.set(holder, bytes);
-    for (const oldest of this.#held.keys()) {
-      if (this.#bytes <= this.#bytesMax) return;
-      this.release(oldest);
-      this.#evict(oldest);
+    while (this.#bytes > this.#bytesMax) {
+      const largest = largestHolder(this.#held) ?? holder;
+      this.release(largest);
+      largest.evict();
     }
   }
 

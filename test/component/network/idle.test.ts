@@ -12,7 +12,7 @@ test("the gateway pings and then disconnects a silent client, but keeps one that
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
   const nothing = (): void => undefined;
-  const open = () => ({ closed: false, authenticated: true, received: nothing, gone: nothing });
+  const open = () => ({ closed: false, authenticated: true, account: "", received: nothing, gone: nothing });
   const sessions = { limits: GATEWAY_LIMITS, size: 0, open, full: nothing, fault: nothing, close: nothing };
   const server = await openWsGateway({ sessions, listen: { host: "127.0.0.1", port: 0 }, setting: "", socketsMax: 9 });
   onTestFinished(() => server.close());

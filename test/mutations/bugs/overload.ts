@@ -178,7 +178,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "8: the account with the most unread bytes loses a connection",
     foundBy: "test/unit/network/gateway/flood-guard.test.ts",
-    file: "server/network/gateway/client-sessions.ts",
+    file: "server/network/gateway/largest-holder.ts",
     find: "accountBytes - largest.accountBytes || ",
     replace: "",
   },

@@ -32,6 +32,8 @@ export const ORDER = {
   acceptGcm: 2,
   /** The bytes are the close code (u32) and the reason. */
   end: 3,
+  /** The bytes are the account of the authenticated client. */
+  account: 4,
 } as const;
 
 export type FromThread =

@@ -2,7 +2,7 @@
  * Handles connections on the gateway's thread: passes their messages to the event loop, executes its commands
  * (records.ts), and encrypts frames once it has a connection's keys.
  */
-import { bytesOf, copyOf, latin1 } from "../../../../protocol/base/bytes.ts";
+import { bytesOf, copyOf, type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
 import { FrameCipher, payloadOf } from "../../../../protocol/crypto/frame-cipher.ts";
@@ -20,6 +20,7 @@ class Connection implements Receiver {
   /** Bytes sent by the event loop that the kernel has not accepted yet. */
   readonly unread = sharedNumber();
   cipher: FrameCipher | null = null;
+  account: Digest = "";
   closed = false;
   readonly #relay: Relay;
   /** True once a faulty message was passed to the event loop, which will close this connection. */
@@ -178,6 +179,7 @@ export class Relay implements Receivers {
 
   #change(connection: Connection, kind: number, bytes: Uint8Array): void {
     if (kind === ORDER.acceptGcm) connection.cipher?.acceptGcm();
+    else if (kind === ORDER.account) connection.account = latin1(bytes);
     else if (kind === ORDER.end) connection.end(readU32(bytes, 0), latin1(bytes.subarray(4)));
     else {
       const half = bytes.length / 2;

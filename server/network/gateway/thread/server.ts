@@ -62,7 +62,10 @@ class ThreadCarrier implements Carrier {
     this.#number = number;
     this.#unread = unread;
     this.encryption = {
-      begin: ({ send, receive }) => server.order(ORDER.encrypt, number, concat([send, receive])),
+      begin: ({ send, receive }, account) => {
+        server.order(ORDER.account, number, bytesOf(account));
+        server.order(ORDER.encrypt, number, concat([send, receive]));
+      },
       acceptGcm: () => server.order(ORDER.acceptGcm, number),
     };
   }

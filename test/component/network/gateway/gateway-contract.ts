@@ -662,8 +662,9 @@ export function gatewayContract(
     });
 
     if (implementation === "ws") {
-      /** Half of a message of 1 MiB. */
-      const begin = (client: Client): void => client.socket.send(Buffer.alloc(512 * 1024), { fin: false });
+      /** Sends the first fragment of a message, unencrypted. */
+      const begin = (client: Client, bytes = 512 * 1024): void =>
+        WebSocket.prototype.send.call(client.socket, Buffer.alloc(bytes), { fin: false });
       const firstFault = async (): Promise<string | undefined> => {
         await until(() => server.faults.length > 0, "a fault");
         return server.codes()[0];
@@ -682,7 +683,7 @@ export function gatewayContract(
         expect(server.closed).toEqual([]);
       });
 
-      test("cuts the oldest unfinished message of clients that hold too much, but counts no finished one", async () => {
+      test("cuts an unfinished message of clients that hold too much, but counts no finished one", async () => {
         await openWith({ queuesBytesMax: 1024 * 1024 });
         const busy = await login(1);
         for (let count = 0; count < 8; count++) busy.socket.send(request("x".repeat(500_000)));
@@ -696,6 +697,17 @@ export function gatewayContract(
         expect(await firstFault()).toBe("TOO_SLOW");
         await until(() => server.closed.length === 1, "closed");
         expect(gateway.connectionOf(aliceId, 1)).toBeDefined();
+      });
+
+      test("cuts the account with the most unfinished bytes, not the oldest or largest message", async () => {
+        await openWith({ queuesBytesMax: 1024 * 1024 });
+        const other = await login(1, newIdentity(nodeCrypto));
+        begin(other, 400_000);
+        other.socket.ping();
+        await once(other.socket, "pong");
+        for (const session of [1, 2, 3]) begin(await login(session), 250_000);
+        await until(() => server.closed.length > 0, "closed");
+        expect(server.closed.map(({ client }) => client)).toEqual([aliceId]);
       });
 
       test.each<[string, (socket: WebSocket) => void, string]>([
