@@ -54,7 +54,8 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   readonly #owners: Owners | null;
   #contents: Contents<T>;
   #revision = 0;
-  #isAsking = false;
+  /** When the newest probe began. Null once it has ended. */
+  #probedAtMs: number | null = null;
   #probeMs = PROBE_MS_MIN;
 
   private constructor(commands: Commands, scope: Scope<T>, options: CacheOptions) {
@@ -157,8 +158,9 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     const wanted = numberOf(revision);
     const { clock, service } = this.#commands;
     const { signal, timeoutMs = service.polling.timeoutMs } = options;
-    const timeoutAt = clock.monotonicMs() + timeoutOf(timeoutMs);
-    for (let askAt = clock.monotonicMs() + askAfterMs; ;) {
+    const sinceMs = clock.monotonicMs();
+    const timeoutAt = sinceMs + timeoutOf(timeoutMs);
+    for (let askAt = sinceMs + askAfterMs; ;) {
       this.#ended.signal.throwIfAborted();
       if (this.#revision >= wanted) return;
       if (signal?.aborted) throw aborted(signal);
@@ -166,7 +168,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
       if (now >= timeoutAt)
         throw new QuorateError("TIMEOUT", `the cache is at revision ${this.#revision}, not yet at ${wanted}`);
       if (now >= askAt) {
-        void inBackground(() => this.#askForProgress());
+        void inBackground(() => this.#askForProgress(sinceMs));
         askAt = now + 10 * ASK_AFTER_MS;
       }
       await this.#nextEvent(Math.min(askAt, timeoutAt) - now, signal);
@@ -297,9 +299,12 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   }
 
   /** A new watch reports its progress at once. If it reports no change, the entries are also those of that revision. */
-  async #askForProgress(): Promise<void> {
-    if (this.#isAsking || this.error) return;
-    this.#isAsking = true;
+  async #askForProgress(waitsSinceMs: number): Promise<void> {
+    const startMs = this.#commands.clock.monotonicMs();
+    const last = this.#probedAtMs;
+    // A probe from before this wait may predate the wanted revision. It keeps running, in case the link is slow.
+    if (this.error || (last !== null && (last > waitsSinceMs || startMs - last < PROBE_MS_MIN))) return;
+    this.#probedAtMs = startMs;
     let source: WatchSource | undefined;
     const forget = onAbort(this.#ended.signal, () => source?.end(this.error));
     // Without a newer revision, nothing is reported, and this probe would block all later ones.
@@ -309,7 +314,6 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
       source?.end(new QuorateError("TIMEOUT", "there is no newer revision"));
     });
     try {
-      const startMs = this.#commands.clock.monotonicMs();
       source = this.#watch({ stamps: false, keysOnly: true });
       const { upTo, changes } = await source.next();
       if (this.#commands.clock.monotonicMs() - startMs < PROBE_MS_MIN / 2) this.#probeMs = PROBE_MS_MIN;
@@ -321,7 +325,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
       timer.cancel();
       forget();
       source?.close();
-      this.#isAsking = false;
+      if (this.#probedAtMs === startMs) this.#probedAtMs = null;
     }
   }
 

@@ -116,6 +116,18 @@ test("cache.waitFor resolves promptly for a revision that changed only keys outs
   });
 });
 
+test.each([8_000, 17_000, 20_000])("cache.waitFor is prompt after a wait of %i ms in vain", async (timeoutMs) => {
+  const world = new FaultFreeWorld({});
+  await world.play(60, async () => {
+    const kv = await world.connect("reader", 0);
+    const cache = await kv.cache({ prefix: "c/" });
+    await expect(cache.waitFor(99n, { timeoutMs })).rejects.toMatchObject({ code: "TIMEOUT" });
+    const { revision } = await kv.put("elsewhere", "1");
+    await cache.waitFor(revision, { timeoutMs: 4_000 });
+    expect(cache.revision).toBe(revision);
+  });
+});
+
 test("a client cache rejects reads after it exceeds maxBytes or its connection is closed", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
