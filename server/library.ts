@@ -3,6 +3,7 @@
  * does so as the process's main task, with signals, logs and an exit code. `kv-server` is `serve` with the
  * key-value service.
  */
+import { useSmallPool } from "../platform/buffer-pool.ts";
 import { addSources, listFrames } from "../platform/stack-sources.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { isLevelUnknown } from "../protocol/base/levels.ts";
@@ -72,11 +73,13 @@ export class Replica implements AsyncDisposable {
 
   /**
    * Opens the data directory and listens. `ready` and `status` tell whether the replica votes yet. If this machine does
-   * not have the address yet, it waits for the address without a timeout.
+   * not have the address yet, it waits for the address without a timeout. Sets `Buffer.poolSize` to 8 KiB, which
+   * the replica's memory bounds assume.
    * @throws QuorateError CONFIG_*, KEY_FILE_*, REPLICA_RETIRED, STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE,
    * SNAPSHOT_INVALID, ABORTED
    */
   static async start(options: ReplicaOptions): Promise<Replica> {
+    useSmallPool();
     const { service, verifier, replier, signal } = options;
     const config = typeof options.config === "string" ? loadServerConfig(options.config) : options.config;
     const logger = options.logger ?? openLogger({ level: config.logLevel, replica: config.replica });

@@ -9,7 +9,6 @@
  */
 
 import { Command, CommanderError } from "commander";
-import { useSmallPool } from "../platform/buffer-pool.ts";
 import { collectLessOften } from "../platform/garbage-limit.ts";
 import { addSources } from "../platform/stack-sources.ts";
 import { systemCause } from "../platform/system-cause.ts";
@@ -43,7 +42,6 @@ function complain(error: unknown): number {
 
 async function run(options: { config?: string; logLevel?: string }): Promise<number> {
   collectLessOften({ adapts: true });
-  useSmallPool();
   // Without launch.sh, derive the memory size from the heap option, by inverting launch.sh's rule.
   const heapBytes = heapOptionBytes();
   if (heapBytes !== null) process.env.QUORATE_MEMORY_MIB ??= String(Math.ceil(memoryFor(heapBytes) / 2 ** 20));

@@ -4,6 +4,7 @@
  */
 
 import { parentPort, workerData } from "node:worker_threads";
+import { useSmallPool } from "../../../platform/buffer-pool.ts";
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import { serverCrypto } from "../../ports/sodium.ts";
 import { ClientKeyring } from "../client-keyring.ts";
@@ -13,6 +14,7 @@ import type { WorkerData } from "./worker-stage.ts";
 
 const port = parentPort;
 assert(port, "this file runs as a worker thread");
+useSmallPool();
 const { cluster, boxSecret } = workerData as WorkerData;
 const keyring = new ClientKeyring({ crypto: serverCrypto, cluster, mine: { boxSecret } });
 
