@@ -57,7 +57,7 @@ export function formerViewOption(): Option {
 
 function leasedKeysOption(): Option {
   const text =
-    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), or make them permanent";
+    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them, or make them permanent";
   const option = new Option("--leased-keys <how>", text).choices(LEASED_KEYS);
   const parseChoice = option.parseArg;
   return option.argParser((how) => {
@@ -127,8 +127,9 @@ export function importCommand(io: Io): Command {
         notes:
           'Input has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. It is safe to repeat an import.\n" +
-          "An invalid line, or an export that lacks lines, gives exit code 2. A file is checked before anything is written; from stdin or a\n" +
-          "pipe, the earlier records remain written. --timeout limits each put (default: 15s).\n" +
+          "An invalid line, an export that lacks lines, or a key with a lease and no option for it gives exit code 2. A file is checked\n" +
+          "before anything is written; from stdin or a pipe, the earlier records remain written. The keys of locks in a file are skipped.\n" +
+          "--timeout limits each put (default: 15s).\n" +
           "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written; a list, a null or an\n" +
           "empty object is stored as JSON text. The key .kv-types under the prefix keeps the types.\n" +
           "The whole file is checked before anything is written. Keys of locks are left alone. So are\n" +
@@ -174,12 +175,15 @@ export function importCommand(io: Io): Command {
 }
 
 /** @throws CommandExit (usage) */
-function leasedKeysOf({ leasedKeys, leasedTtl, fromEtcd }: ImportOptions): ArrivalOptions["leasedKeys"] {
+function leasedKeysOf({ leasedKeys, leasedTtl, ttl, fromEtcd }: ImportOptions): ArrivalOptions["leasedKeys"] {
   if (leasedTtl !== undefined) {
     if (leasedKeys === undefined) return "ttl";
     throw usageError(`--leased-ttl cannot be used together with --leased-keys ${leasedKeys}`);
   }
-  return leasedKeys ?? (fromEtcd === undefined ? "skip" : "lease");
+  if (leasedKeys !== undefined) return leasedKeys;
+  if (fromEtcd !== undefined) return "lease";
+  // Without any option, the source refuses all leased keys but those of locks.
+  return ttl === undefined ? "skip" : "ttl";
 }
 
 const keepsLeased = (options: ImportOptions): boolean => leasedKeysOf(options) !== "skip";
@@ -273,6 +277,7 @@ async function openInput(
     return await openSource(io, globals, file, {
       formerView,
       check: { ...options, keepsLeased: keepsLeased(options) },
+      refusesLeased: options.leasedKeys === undefined && !keepsLeased(options),
     });
   }
   const { openConfig } = await import("../import/config-files.ts");
@@ -347,7 +352,7 @@ export function exportCommand(io: Io): Command {
           "All records are read at one revision, even while clients are writing. If a very old cluster has no history yet, the file may\n" +
           "contain only some of the concurrent writes, so stop the writers first.\n" +
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
-          'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-ttl TIME or --leased-keys permanent.\n' +
+          'A key with a lease also has a "lease" field; kv import and kv restore then need --leased-ttl TIME or --leased-keys.\n' +
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
           "recognizes a file that is cut short or covers another prefix. An export without keys is one line of the type mark.\n" +
           "--format writes one flat object, or a .env file, with the prefix removed from the keys. If a key or value does not fit the\n" +

@@ -23,7 +23,7 @@ import { parseHost } from "../input/hosts.ts";
 import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
-import { type Protection, withoutOption } from "../input/protections.ts";
+import { type Protection, skipLeasedOption, withoutOption } from "../input/protections.ts";
 import { anyClusterOption, trustedCluster } from "../input/trust.ts";
 import { chooseReplicaId } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
@@ -53,6 +53,7 @@ const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 interface InitCommandOptions extends InitOptions {
   readonly unproven?: true;
   readonly stale?: true;
+  readonly leasedKeys?: "skip";
   readonly without?: readonly Protection[];
   readonly formerView?: true;
   readonly anyCluster?: true;
@@ -141,6 +142,7 @@ export function initCommand(io: Io): Command {
     .option("--stale", "with --from-snapshot: accept a *.unconfirmed file, which may lack acknowledged writes")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
     .addOption(withoutOption())
+    .addOption(skipLeasedOption())
     .option(
       "--former-view",
       "with --from-snapshot: accept a file whose proof relies on keys that have since been replaced",
@@ -224,8 +226,8 @@ function refuseMixed(options: InitCommandOptions, command: Command): void {
   if (join && rotateKey !== undefined) throw usageError("--join and --rotate-key cannot be used together");
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
   if (replaces !== undefined && !join) throw usageError("--replaces can be used only with --join");
-  if (options.without && fromSnapshot === undefined)
-    throw usageError("--without can be used only with --from-snapshot");
+  if ((options.without || options.leasedKeys) && fromSnapshot === undefined)
+    throw usageError("--leased-keys and --without can be used only with --from-snapshot");
   if ((unproven || formerView || anyCluster) && fromSnapshot === undefined)
     throw usageError("--unproven, --former-view and --any-cluster can be used only with --from-snapshot");
   if (options.mirrored && rotateKey !== undefined)

@@ -6,6 +6,7 @@ import { ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts"
 import { DEFAULT_DIRECTORY, globalsOf, helpTail } from "../input/globals.ts";
 import { mirroredOption } from "../input/mirrored.ts";
 import { integerIn, parseSize } from "../input/numbers.ts";
+import { skipLeasedOption } from "../input/protections.ts";
 import type { FoundOptions } from "../party/settings.ts";
 import type { Io } from "../terminal/io.ts";
 
@@ -64,6 +65,7 @@ export function foundCommand(io: Io): Command {
       "with --keep: drop this client's rights; may be repeated",
       (id, earlier: readonly string[] = []) => [...earlier, id.toLowerCase()],
     )
+    .addOption(skipLeasedOption())
     .option("--stale", "with --from-snapshot: accept a *.unconfirmed file, which may lack acknowledged writes")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
     .option(

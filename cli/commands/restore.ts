@@ -17,6 +17,7 @@ import { invocationOf } from "../proposal/connection.ts";
 import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import type { Earlier } from "../restore/earlier.ts";
 import type { RestoreOptions } from "../restore/restoring.ts";
+import { parseTtl } from "../terminal/duration.ts";
 import { EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
@@ -49,6 +50,17 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
     )
     .option("--allow-incomplete", "accept a file that shows that it is incomplete; implies --keep-new")
     .addOption(formerViewOption())
+    .addOption(
+      new Option(
+        "--leased-ttl <time>",
+        "restore keys that had a lease or TTL with this new TTL, such as 90, 10m or 12h",
+      )
+        .argParser(parseTtl)
+        .conflicts("leasedKeys"),
+    )
+    .addOption(
+      new Option("--leased-keys <how>", "skip such keys, or make them permanent").choices(["skip", "permanent"]),
+    )
     .option("--skip-forbidden", "leave the keys alone that rights or rules do not let this client change")
     .option("--allow-steps", "deploy a configuration that exceeds one transaction in several, which are not atomic")
     .option("--dry-run", "only print the changes")
@@ -72,8 +84,9 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
           "without the marks of kv export, or by a configuration whose last line is unfinished, it needs --delete-missing.\n" +
           "So does a revision at which the prefix had no keys. With --format, it refuses a file without settings, one that would replace\n" +
           "all keys with others, and, without --keep-new, a prefix that ends in a letter or digit (exit code 2).\n" +
-          "Keys that had a lease, and new keys that have one, are left alone. With --format, so are keys of locks and all keys that have a\n" +
-          "lease; a different value for one of the latter is refused (exit code 2). The earlier values must fit in memory.",
+          "A key that had a lease, and is gone or changed, needs --leased-ttl or --leased-keys (exit code 2). Keys that locks had, and new\n" +
+          "keys with a lease, are left alone. With --format, so are keys of locks and all keys that have a lease; a different value for one\n" +
+          "of the latter is refused (exit code 2). The earlier values must fit in memory.",
         json:
           'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}; ' +
           '"forbidden":1 if changes were skipped; "incomplete":true if --allow-incomplete was needed',
@@ -90,6 +103,9 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
       if (options.exitCode && !options.dryRun) throw usageError("--exit-code needs --dry-run");
       if (proposes(options) && (options.skipForbidden ?? options.allowSteps))
         throw usageError("--skip-forbidden and --allow-steps cannot be used with --propose");
+      if (options.format && (options.leasedTtl ?? options.leasedKeys))
+        throw usageError("--leased-ttl and --leased-keys cannot be used with a configuration");
+      if (proposes(options) && options.leasedTtl) throw usageError("--leased-ttl cannot be used with --propose");
       if (options.propose && options.keysOnly && !options.dryRun)
         throw usageError("--keys-only cannot be used with --propose, because a proposal shows all that is signed");
       const { keepsNew, restore } = await import("../restore/restoring.ts");
@@ -99,7 +115,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
         throw usageError(
           "--prefix is missing or empty; a whole cluster is restored with kv init --from-snapshot FILE, or for parties kv party found --from-snapshot FILE",
         );
-      const { revision, formerView } = options;
+      const { revision } = options;
       if ((file === undefined) === (revision === undefined)) throw usageError("specify either a file or --revision");
       if (options.format && !keepsNew(options) && /[\p{L}\p{N}]$/u.test(textOf(prefix) ?? ""))
         throw usageError(
@@ -110,13 +126,13 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
         throw withLoadingCommands(error, { io, command, file });
       };
       const read = async (file: string): Promise<Earlier> => {
-        if (!options.format) return await earlierFile(io, globals, { file, prefix, formerView }).catch(explain);
+        if (!options.format) return await earlierFile(io, globals, { ...options, file, prefix }).catch(explain);
         const { earlierConfig } = await import("../restore/configuration.ts");
         return await earlierConfig(io, file, { format: options.format, prefix, plainKeys: options.plainKeys });
       };
       const saved = file === undefined ? null : await read(file);
       await withKv(globals, io, async (kv) => {
-        const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint));
+        const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint, options));
         // A wrong file or a mistyped prefix would otherwise delete every key.
         if (earlier.values.size === 0 && (saved || !options.deleteMissing)) {
           const count = keepsNew(options) ? 0 : await kv.count({ prefix });

@@ -12,6 +12,7 @@ import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { eraseLine } from "../terminal/progress.ts";
+import { wasQueued } from "./leased-keys.ts";
 import { NamedKeys } from "./named-keys.ts";
 import type { ImportRecord, RecordGroup } from "./records.ts";
 
@@ -169,7 +170,7 @@ export class Arrival {
 
   #withoutLease({ key, value, lease }: KeyValue): ImportRecord[] {
     if (lease === undefined) return this.#options.leasedOnly ? [] : [{ key, value }];
-    if (this.leasedKeys !== "skip") return [{ key, value, ttl: this.leasedTtl }];
+    if (this.leasedKeys !== "skip" && !wasQueued({ key, lease })) return [{ key, value, ttl: this.leasedTtl }];
     this.leftOut.add(key);
     return [];
   }
@@ -178,10 +179,7 @@ export class Arrival {
     const what = `${this.#hasPolicy ? "skipped" : "found"} ${this.#reserved} holding rules, quotas or offers`;
     if (this.#reserved.count > 0) this.note(`${what}; imported ${INERT_POLICY}`);
     if (this.leftOut.count === 0) return;
-    const why =
-      this.leasedKeys === "lease"
-        ? "whose lease has ended in etcd"
-        : "with a lease; --leased-keys permanent imports such keys without their lease, and --leased-ttl TIME with a new TTL";
+    const why = this.leasedKeys === "lease" ? "whose lease has ended in etcd" : "of locks, or with a lease";
     this.note(`skipped ${this.leftOut} ${why}`);
   }
 }

@@ -6,8 +6,9 @@
 import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../platform/json-objects.ts";
 import { systemCause } from "../../platform/system-cause.ts";
-import { latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
+import { leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import {
   checkedRecord,
   decodedPieces,
@@ -27,6 +28,7 @@ import { usageError } from "../terminal/exit.ts";
 import { adviseFormat, guessFormat } from "./config-formats.ts";
 import type { FileTypes } from "./config-object.ts";
 import { Extent } from "./extent.ts";
+import { CONSUL_LOCK } from "./leased-keys.ts";
 import type { RecordGroup } from "./records.ts";
 
 export interface ImportFile {
@@ -275,9 +277,14 @@ async function* etcdRecords(file: ImportFile, events: FileEvents): AsyncGenerato
     if (unknown) throw new LineError(`unknown field ${JSON.stringify(unknown)}; ${UNCHANGED_ETCD}`);
     count++;
     hasValue.push(value !== "" || allowEmptyValues === true);
-    // `JSON.parse` has rounded the id of the lease, but only its presence matters.
-    const leased = Number(lease) === 0 ? {} : { lease: "etcd" };
-    return { key: fromBase64(key, "key"), value: fromBase64(value, "value"), ...leased };
+    const record = { key: fromBase64(key, "key"), value: fromBase64(value, "value") };
+    if (Number(lease) === 0) return record;
+    // `JSON.parse` has rounded the id of the lease. It matters only to a lock's key, whose name has the exact one.
+    const ids = leasesNamedBy(latin1(record.key)).map((id) => hex(bytesOf(id)));
+    return {
+      ...record,
+      lease: ids.find((id) => Number(BigInt.asIntN(64, BigInt(`0x${id}`))) === Number(lease)) ?? "etcd",
+    };
   };
   let [missing, lacking] = [0, 0];
   let [hasMore, isTold] = [false, false];
@@ -375,7 +382,7 @@ async function* consulRecords(file: ImportFile, { note, omit }: FileEvents): Asy
     return {
       key: part({ key }, "key"),
       value: fromBase64(value ?? "", "value"),
-      ...(isLock ? { lease: "consul" } : {}),
+      ...(isLock ? { lease: CONSUL_LOCK } : {}),
     };
   };
   yield* objectRecords(file, new JsonObjects(1), recordOf, (list) => {

@@ -1,7 +1,7 @@
 /** Opens what `kv import` and `kv restore` read: a snapshot of this cluster, a file with records, or stdin. */
 import { closeSync, openSync, readSync } from "node:fs";
 import { deserialize, serialize } from "node:v8";
-import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import type { VerifiedSnapshot } from "../../server/snapshot/verify.ts";
@@ -15,6 +15,8 @@ import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { type Acceptance, requireAccepted } from "./arrival.ts";
 import { type FileEvents, type ImportFile, isFromEtcdctl, openFile, peeked, type Reader, readerOf } from "./files.ts";
+import { LEASED_CHOICES, leasedKeysIn, needsChoice } from "./leased-keys.ts";
+import { NamedKeys } from "./named-keys.ts";
 import type { RecordGroup } from "./records.ts";
 
 const GROUP_BYTES = 64 * 1024;
@@ -33,6 +35,8 @@ interface SourceOptions {
   readonly formerView?: boolean | undefined;
   /** If given, a regular file is checked to its end first, and accepted as these options say. */
   readonly check?: Acceptance & Pick<FileEvents, "keepsLeased">;
+  /** Refuse keys with a lease: in a pipe when they arrive, and otherwise before the first record. */
+  readonly refusesLeased?: boolean;
 }
 
 /**
@@ -43,20 +47,34 @@ export async function openSource(
   io: Io,
   globals: Globals,
   file: string,
-  { prefix = "", formerView, check }: SourceOptions,
+  { prefix = "", formerView, check, refusesLeased = false }: SourceOptions,
 ): Promise<Source> {
-  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix, formerView });
+  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased });
   const open = async (unread: ImportFile): Promise<Source> => {
     const input = await peeked(unread);
     if (latin1(input.begin).startsWith(SNAPSHOT_MAGIC))
-      return await openSnapshot(io, globals, { file, prefix, formerView, pipe: input.stream });
-    const reader = await readerOf(input);
+      return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased, pipe: input.stream });
+    const all = await readerOf(input);
+    const reader: Reader = refusesLeased ? (events) => refusingLeased(all(events), input.bytesTotal === null) : all;
     if (check && input.bytesTotal !== null) return await openChecked(file, reader, check);
     return (events, use) => use(isFromEtcdctl(input.begin) ? heldWhileRisky(reader, events) : reader(events));
   };
   if (!isStdin(file)) return await open(openFile(file));
   return async (events, use) => (await open({ stream: io.stdin, bytesTotal: null }))(events, use);
 }
+
+/** A pipe may never end, so its keys are not counted beyond the first group that has any. @throws LineError */
+async function* refusingLeased(groups: AsyncIterable<RecordGroup>, isPipe: boolean): AsyncGenerator<RecordGroup> {
+  const leased = new NamedKeys();
+  for await (const group of groups) {
+    for (const record of group.records) if (needsChoice(record)) leased.add(record.key);
+    if (leased.count === 0) yield group;
+    else if (isPipe) break;
+  }
+  if (leased.count > 0) throw new LineError(leasedText(`${isPipe ? "at least " : ""}${leased}`));
+}
+
+const leasedText = (keys: string): string => `the input has ${keys} with a TTL or lease; ${LEASED_CHOICES}`;
 
 /** Reads a regular file twice. @throws CommandExit (usage) if it is damaged or incomplete */
 async function openChecked(
@@ -107,6 +125,7 @@ async function openSnapshot(
     file,
     prefix = "",
     formerView,
+    refusesLeased,
     pipe,
   }: SourceOptions & { readonly file: string; readonly pipe?: ImportFile["stream"] },
 ): Promise<Source> {
@@ -122,6 +141,8 @@ async function openSnapshot(
           throw new CommandExit(EXIT.REFUSED, `${doubt}; to trust it anyway, use the output of kv snapshot dump`);
         if (summary.standing === "former" && !formerView)
           throw new CommandExit(EXIT.REFUSED, `${doubtAbout(file, summary)}; if you trust it, add --former-view`);
+        const leased = refusesLeased && summary.leased > 0 ? leasedKeysIn(contents) : null;
+        if (leased?.count) throw usageError(`${leasedText(`${leased}`)} (nothing was imported)`);
         writeErr(io, warningsText(file, summary, known));
         events.onProven?.();
         return use(snapshotRecords(contents, prefix));
@@ -136,7 +157,7 @@ async function* snapshotRecords(contents: VerifiedSnapshot["contents"], prefix: 
   for (const [key, version] of contents.keys()) {
     if (!key.startsWith(prefix)) continue;
     const value = new Uint8Array(version.value());
-    records.push({ key: bytesOf(key), value, lease: version.lease === "" ? undefined : "snapshot" });
+    records.push({ key: bytesOf(key), value, lease: version.lease === "" ? undefined : hex(bytesOf(version.lease)) });
     bytes += key.length + value.length;
     if (bytes < GROUP_BYTES) continue;
     yield { records, share: null };

@@ -1,4 +1,6 @@
-/** The option `--without` of `kv init`: the protections of a snapshot's cluster that only `kv party found` can keep. */
+/**
+ * Options that give up what a snapshot's cluster had. Only `kv party found` can keep the protections of `--without`.
+ */
 
 import { InvalidArgumentError, Option } from "commander";
 import { HISTORY_BYTES, HISTORY_CHANGES, HISTORY_SECONDS } from "../../protocol/base/limits.ts";
@@ -17,6 +19,11 @@ export function withoutOption(): Option {
     "--without <protections>",
     `with --from-snapshot: give up these protections of the old cluster, separated by commas: ${PROTECTIONS.join(", ")}`,
   ).argParser((text, earlier: readonly Protection[] = []) => [...earlier, ...text.split(",").map(parseProtection)]);
+}
+
+export function skipLeasedOption(): Option {
+  const text = "with --from-snapshot: leave out the keys with a TTL or lease; kv import --leased-only adds them later";
+  return new Option("--leased-keys <how>", text).choices(["skip"]);
 }
 
 function parseProtection(text: string): Protection {

@@ -64,6 +64,7 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
   const rows = parties.map((party) => rowOf(party, idOf(party))).sort((a, b) => a.replica - b.replica);
   const fingerprint = fingerprintOf(cluster);
   const warnings = [...(old ? refoundingWarnings(old, parties) : []), ...settingsWarnings(parties.length, settings)];
+  if (old?.leftOut) warnings.push(old.leftOut);
   if (settings.clients === "none" && isPublicKeyFile(join(directory, ADMIN_PUBLIC_FILE)))
     warnings.push(`${NO_CLIENTS_WARNING}; if no party has an admin.key, the cluster can never be changed`);
   if (format === "json") {
@@ -96,8 +97,8 @@ async function refoundingFor(
   const { fromSnapshot: file, keep, unproven, formerView, dropClient } = options;
   if (dropClient && !keep) throw usageError("--drop-client can be used only with --keep");
   if (file === undefined) {
-    if (!keep && !unproven && !formerView) return null;
-    throw usageError("--keep, --unproven and --former-view can be used only with --from-snapshot");
+    if (!keep && !unproven && !formerView && !options.leasedKeys) return null;
+    throw usageError("--keep, --leased-keys, --unproven and --former-view can be used only with --from-snapshot");
   }
   const old = namedCluster(globals);
   if (!old)

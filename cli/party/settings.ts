@@ -31,6 +31,7 @@ export interface FoundOptions {
   readonly keep?: true;
   readonly unproven?: true;
   readonly stale?: true;
+  readonly leasedKeys?: "skip";
   readonly formerView?: true;
   readonly dropClient?: readonly string[];
   readonly mirrored?: readonly string[];

@@ -18,7 +18,7 @@ import { printable } from "../terminal/text.ts";
 const STEP_CHANGES_MAX = 128;
 const STEP_BYTES_MAX = 512 * 1024;
 
-/** Values by key, as latin1. Null for a key that had a lease. */
+/** Values by key, as latin1. Null for a key that is left alone because it had a lease. */
 export type EarlierValues = Map<string, Uint8Array | null>;
 
 export interface Change {
@@ -30,6 +30,8 @@ export interface Change {
   readonly present: { readonly revision: bigint; readonly valueBytes: number; readonly writer: string | null } | null;
   /** The key's value at the preview, if that shows differences. */
   readonly before?: Uint8Array | undefined;
+  /** In seconds. */
+  readonly ttl?: number | undefined;
 }
 
 /** The changes of one transaction. */
@@ -56,6 +58,9 @@ interface Planning {
   /** Of the present state; by default the newest. */
   readonly revision?: bigint | undefined;
   readonly keepsValues?: boolean | undefined;
+  /** The keys that had a lease, as latin1, and the TTL with which they are written. */
+  readonly expiring?: ReadonlySet<string> | undefined;
+  readonly leasedTtl?: number | undefined;
 }
 
 /** Empties `earlier`. */
@@ -63,12 +68,13 @@ export async function planOf(
   kv: BytesKv,
   prefix: Uint8Array,
   earlier: EarlierValues,
-  { keepsNew, isConfiguration, revision, keepsValues }: Planning,
+  { keepsNew, isConfiguration, revision, keepsValues, expiring, leasedTtl }: Planning,
 ): Promise<Plan> {
   const changes: Change[] = [];
   let [unchanged, leased, shared] = [0, 0, 0];
   const blocked = new NamedKeys();
   const isLock = (key: Uint8Array, lease?: string) => isConfiguration && isLockKey(kv.view.cluster, { key, lease });
+  const ttlOf = (name: string) => (expiring?.has(name) ? leasedTtl : undefined);
   const entries = revision === 0n ? [] : entriesWithLeases(kv, { prefix, revision, stamps: true });
   for await (const { key, value: now, lease, modRevision, writer } of entries) {
     const value = earlier.get(latin1(key));
@@ -81,6 +87,7 @@ export async function planOf(
     if (isConfiguration && lease && value && Buffer.compare(value, now) !== 0) blocked.add(key);
     const present = { revision: modRevision, valueBytes: now.length, writer };
     if (value === null || (lease && (value === undefined || isConfiguration))) leased++;
+    else if (value && expiring?.has(latin1(key)) && Buffer.compare(value, now) === 0) leased++;
     else if (value === undefined ? keepsNew : !lease && Buffer.compare(value, now) === 0) unchanged++;
     else
       changes.push({
@@ -89,18 +96,20 @@ export async function planOf(
         value: value ?? null,
         present,
         before: keepsValues ? now : undefined,
+        ttl: ttlOf(latin1(key)),
       });
   }
   for (const [key, value] of earlier) {
-    if (value && !isLock(bytesOf(key))) changes.push({ type: "create", key: bytesOf(key), value, present: null });
+    if (value && !isLock(bytesOf(key)))
+      changes.push({ type: "create", key: bytesOf(key), value, present: null, ttl: ttlOf(key) });
     else leased++;
   }
   earlier.clear();
   return { changes: changes.sort((a, b) => Buffer.compare(a.key, b.key)), unchanged, leased, blocked, shared };
 }
 
-export const operationOf = ({ key, value }: Change): Operation<Uint8Array> =>
-  value ? op.put(key, value) : op.delete(key);
+export const operationOf = ({ key, value, ttl }: Change): Operation<Uint8Array> =>
+  value ? op.put(key, value, { ttl }) : op.delete(key);
 
 /** Divides the changes into transactions, in their order. */
 export function stepsOf(changes: readonly Change[]): Step[] {

@@ -10,16 +10,19 @@ import type { BytesKv } from "../cluster/session.ts";
 import type { FileTypes } from "../import/config-object.ts";
 import { Extent } from "../import/extent.ts";
 import type { FileEvents } from "../import/files.ts";
+import { LEASED_CHOICES, needsChoice } from "../import/leased-keys.ts";
 import { NamedKeys } from "../import/named-keys.ts";
 import { openSource } from "../import/sources.ts";
 import type { Globals } from "../input/globals.ts";
-import { LineError } from "../input/jsonl.ts";
+import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import type { EarlierValues, Plan } from "./changes.ts";
 
 export interface Earlier {
   readonly values: EarlierValues;
+  /** The keys of `values` that had a lease, and must not become permanent. */
+  readonly expiring?: ReadonlySet<string>;
   /** How the source shows that it lacks data of the prefix, or null. */
   readonly lack: string | null;
   /** Why nobody can tell whether it does, or null. */
@@ -33,15 +36,34 @@ export interface Earlier {
 export interface Consent {
   readonly allowIncomplete?: true;
   readonly deleteMissing?: true;
+  readonly leasedKeys?: "skip" | "permanent";
+  /** In seconds. */
+  readonly leasedTtl?: number;
 }
 
 const UNMARKED = "the file does not say that it has all keys with the prefix, as an unedited one from kv export does";
 
-export async function earlierRevision(kv: BytesKv, prefix: Uint8Array, revision: bigint): Promise<Earlier> {
+function collector(leasedKeys: Consent["leasedKeys"]) {
   const values: EarlierValues = new Map();
-  for await (const { key, value, lease } of entriesWithLeases(kv, { prefix, revision }))
-    values.set(latin1(key), lease ? null : value);
-  return { values, lack: null, doubt: null };
+  const expiring = new Set<string>();
+  const add = (record: KeyValue): void => {
+    const name = latin1(record.key);
+    const isLeftAlone = record.lease && (leasedKeys === "skip" || !needsChoice(record));
+    values.set(name, isLeftAlone ? null : record.value);
+    if (record.lease && leasedKeys === undefined) expiring.add(name);
+  };
+  return { values, expiring, add };
+}
+
+export async function earlierRevision(
+  kv: BytesKv,
+  prefix: Uint8Array,
+  revision: bigint,
+  { leasedKeys }: Consent,
+): Promise<Earlier> {
+  const { values, expiring, add } = collector(leasedKeys);
+  for await (const entry of entriesWithLeases(kv, { prefix, revision })) add(entry);
+  return { values, expiring, lack: null, doubt: null };
 }
 
 /** @throws CommandExit, QuorateError SNAPSHOT_INVALID */
@@ -52,10 +74,11 @@ export async function earlierFile(
     file,
     prefix,
     formerView,
-  }: { readonly file: string; readonly prefix: Uint8Array; readonly formerView?: true | undefined },
+    leasedKeys,
+  }: Consent & { readonly file: string; readonly prefix: Uint8Array; readonly formerView?: true | undefined },
 ): Promise<Earlier> {
   const start = latin1(prefix);
-  const values: EarlierValues = new Map();
+  const { values, expiring, add } = collector(leasedKeys);
   const seen = { extent: new Extent(), omitted: null as string | null, isProven: false };
   const repeated = new NamedKeys();
   const events: FileEvents = {
@@ -75,12 +98,13 @@ export async function earlierFile(
   try {
     await source(events, async (groups) => {
       for await (const { records } of groups) {
-        for (const { key, value, lease } of records) {
+        for (const record of records) {
+          const { key, value } = record;
           const name = latin1(key);
           if (!name.startsWith(start)) continue;
           const before = values.get(name);
           if (before && !sameBytes(before, value)) repeated.add(key);
-          values.set(name, lease ? null : value);
+          add(record);
         }
       }
     });
@@ -95,6 +119,7 @@ export async function earlierFile(
   }
   return {
     values,
+    expiring,
     lack: omitted ?? extent.gapIn(start) ?? extent.limitIn(start),
     doubt: isProven || extent.isMarked ? null : UNMARKED,
   };
@@ -102,7 +127,7 @@ export async function earlierFile(
 
 /** @throws CommandExit (usage) unless the source justifies the plan */
 export function judgeSource(
-  { lack, doubt, types, emptied }: Earlier,
+  { lack, doubt, types, emptied, expiring }: Earlier,
   { changes, shared, blocked }: Plan,
   consent: Consent,
 ): void {
@@ -120,6 +145,10 @@ export function judgeSource(
     const todo = "remove such settings from the file, or first make their keys permanent with kv put";
     throw usageError(`the file would change ${blocked} with a lease or TTL; ${todo}; nothing was changed`);
   }
+  const leased = new NamedKeys();
+  for (const { key, ttl } of changes) if (ttl === undefined && expiring?.has(latin1(key))) leased.add(key);
+  if (leased.count > 0)
+    throw usageError(`${leased} with a TTL or lease would not be restored; ${LEASED_CHOICES}; nothing was changed`);
   if (deleted.count === 0) return;
   if (types && shared === 0) {
     throw refusal(

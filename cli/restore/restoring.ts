@@ -149,7 +149,7 @@ function showsValues({ io, format, options: { dryRun, yes, keysOnly } }: Restori
 
 async function planAt(kv: BytesKv, given: Restoring, revision: bigint | undefined): Promise<Plan> {
   const { prefix, earlier, options } = given;
-  const { values, types } = earlier;
+  const { values, types, expiring } = earlier;
   const key = typesKeyOf(prefix);
   let isOptional = false;
   if (types && !options.plainKeys) {
@@ -165,7 +165,12 @@ async function planAt(kv: BytesKv, given: Restoring, revision: bigint | undefine
     if (value) values.set(latin1(key), value);
   }
   const planning = { keepsNew: keepsNew(options), isConfiguration: types !== undefined, revision };
-  const plan = await planOf(kv, prefix, values, { ...planning, keepsValues: showsValues(given) });
+  const plan = await planOf(kv, prefix, values, {
+    ...planning,
+    expiring,
+    leasedTtl: options.leasedTtl,
+    keepsValues: showsValues(given),
+  });
   return isOptional && plan.changes.length === 1 ? { ...plan, changes: [] } : plan;
 }
 

@@ -62,11 +62,7 @@ export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored 
     const limits = `--seconds ${history.seconds} --changes ${history.changes} --bytes ${history.bytes}`;
     lines.push(`the default retention applies until you run: kv retention set ${limits}`);
   }
-  if (summary.leased > 0) {
-    const todo =
-      "before clients write, add them with: kv snapshot dump FILE --cluster OLD | kv import - --leased-only --leased-ttl TIME";
-    lines.push(`the restore leaves out ${counted(summary.leased, "key")} with a TTL or lease; ${todo}`);
-  }
+  if (snapshot.leftOut) lines.push(snapshot.leftOut);
   return { options, lines };
 }
 

@@ -151,10 +151,9 @@ test("kv import migrates data from etcdctl's JSON output, a restored etcd snapsh
     await ctl("put", ...args);
   const cluster = await TestCluster.start({ replicas: 1 });
   const stdin = (await ctl("get", "", "--prefix", "-w", "json")).stdout;
-  expect(await cluster.kv(["import", "-"], { stdin })).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining("(a/leased)"),
-  });
+  const stderr = expect.stringContaining("(a/leased)");
+  expect(await cluster.kv(["import", "-"], { stdin })).toMatchObject({ code: 2, stderr });
+  expect(await cluster.kv(["import", "-", "--leased-keys", "skip"], { stdin })).toMatchObject({ code: 0, stderr });
   expect((await cluster.kv(["range"])).stdout).toBe("a/1\t1\nb/1\t2\n");
 
   const snapshot = join(temporaryFolder(), "snapshot.db");

@@ -93,7 +93,7 @@ test(
     rmSync(snapshot);
     await run("snapshot", "save", snapshot);
     await cluster.close();
-    const from = ["--from-snapshot", snapshot, "--cluster", cluster.clusterPath, "--keep"];
+    const from = ["--from-snapshot", snapshot, "--cluster", cluster.clusterPath, "--keep", "--leased-keys", "skip"];
     const next = await founded(["alice", "bob", "erin"], ...from, "--mode", "cft", "--threshold", "2");
     await next.cluster.startAll();
     const oldClient = ["--identity", join(cluster.home(1), "client.key")];

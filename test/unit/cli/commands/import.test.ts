@@ -25,16 +25,18 @@ import { newCluster } from "./fake-cluster.ts";
 const folder = folderPerTest();
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-test("kv import skips exported keys with a lease unless --leased-keys permanent is given", async () => {
+test("kv import skips exported keys with a lease, or makes them permanent, as --leased-keys says", async () => {
   const [from, to] = [newCluster(), newCluster()];
   const { id } = JSON.parse((await from.kv("lease grant 600 -o json")).out);
   await from.kv(`put leased 1 --lease ${id}`);
   const { out } = await from.kv("export");
   expect(JSON.parse(out)).toMatchObject({ key: "leased", lease: id });
-  expect(await to.kv("import - -o json", `${out}{"key":"plain","value":"2","lease":0}`)).toMatchObject({
+  expect(
+    await to.kv("import - --leased-keys skip -o json", `${out}{"key":"plain","value":"2","lease":0}`),
+  ).toMatchObject({
     code: 0,
     out: expect.stringMatching(/"imported":1,.*"leftOut":1/),
-    err: expect.stringMatching(/skipped 1 key \(leased\) with a lease; --leased-keys permanent/),
+    err: expect.stringMatching(/skipped 1 key \(leased\) of locks, or with a lease/),
   });
   expect(await to.listed()).toBe("plain\t2\n");
   expect(await to.kv("import - --leased-keys permanent", out)).toMatchObject({ code: 0, err: "" });
@@ -119,16 +121,17 @@ test("kv import keeps retrying while the cluster answers HISTORY_FULL", async ()
 });
 
 describe("kv import of files from etcdctl and Consul", () => {
+  const LOCK = `lock/${(7e18).toString(16)}`;
   const kvs = [
     { key: base64("a"), value: base64('"}]'), version: 1 },
     { key: base64("empty") },
-    { key: base64("lock"), lease: 7e18 },
+    { key: base64(LOCK), lease: 7e18 },
   ];
   const etcdctl = { header: { cluster_id: 1e19, revision: 700_000_000 }, kvs, count: 3 };
   const consul = [
     { key: "a", flags: 0, value: base64('"}]') },
     { key: "empty", flags: 0, value: "" },
-    { key: "lock", flags: Number(0x2ddc_cbc0_58a5_0c18n), value: "" },
+    { key: LOCK, flags: Number(0x2ddc_cbc0_58a5_0c18n), value: "" },
   ];
 
   test.for([
@@ -140,11 +143,11 @@ describe("kv import of files from etcdctl and Consul", () => {
     ],
     ["two runs of etcdctl", `{"header":{"revision":5}}\n${JSON.stringify(etcdctl)}\n`, "2000000001"],
     ["consul kv export", JSON.stringify(consul, null, "\t"), "1"],
-  ] as const)("imports the keys, except leased ones, from the output of %s", async ([, file, revision]) => {
+  ] as const)("imports the keys, except those of locks, from the output of %s", async ([, file, revision]) => {
     const { kv, listed } = newCluster();
     expect(await kv("import -", file)).toMatchObject({
       code: 0,
-      err: expect.stringContaining("skipped 1 key (lock)"),
+      err: expect.stringContaining(`skipped 1 key (${LOCK})`),
     });
     expect(await listed()).toBe('a\t"}]\nempty\t\n');
     expect(JSON.parse((await kv("get a -o json")).out).modRevision).toBe(revision);
@@ -165,8 +168,8 @@ describe("kv import of files from etcdctl and Consul", () => {
     ["has no keys", JSON.stringify({ header: etcdctl.header }), 0, "keeps its history"],
     ["is from etcdctl del", JSON.stringify({ header: etcdctl.header, deleted: 1 }), 0, "keeps its history"],
     [
-      "has only leased keys",
-      JSON.stringify({ ...etcdctl, kvs: [{ ...kvs[0], lease: 7 }], count: 1 }),
+      "has only keys of locks",
+      JSON.stringify({ ...etcdctl, kvs: [{ ...kvs[2], value: base64("1") }], count: 1 }),
       0,
       "keeps its history",
     ],
@@ -201,7 +204,7 @@ describe("kv import of files from etcdctl and Consul", () => {
     for await (const { records } of read({ onEtcdRevision: (each) => seen.push(each), note() {}, omit() {} })) {
       seen.push(...records.map(({ key }) => Buffer.from(key).toString()));
     }
-    expect(seen.slice(0, 4)).toEqual([700_000_000, "a", "empty", "lock"]);
+    expect(seen.slice(0, 4)).toEqual([700_000_000, "a", "empty", LOCK]);
   });
 
   test.for([

@@ -2,6 +2,7 @@
 /** Founding from a snapshot, by several parties and by one owner (docs/internals/snapshot-format.md, "Founding"). */
 import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { openSource } from "../../../../cli/import/sources.ts";
 import { readParty } from "../../../../cli/party/read-party.ts";
 import { bytesOf, type Digest, hex } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
@@ -15,7 +16,7 @@ import { readClusterFile } from "../../../../server/config.ts";
 import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
 import { lease, set } from "../../service/store/fixture.ts";
 import { History, Keys, START_MS } from "../snapshot/histories.ts";
-import { kv } from "../streams.ts";
+import { kv, testIo } from "../streams.ts";
 import { Parties } from "./parties.ts";
 
 const HISTORY = { seconds: 7_200, changes: 50_000, bytes: 1 << 28 };
@@ -48,6 +49,16 @@ async function oldCluster(...options: string[]): Promise<void> {
 function save(history: History) {
   const signers = Array.from({ length: keys.file.f + 1 }, (_, replica) => [replica, history.last]);
   return history.writeSnapshot(path, { roots: Object.fromEntries(signers) });
+}
+
+function saveWithLease(...names: string[]) {
+  const commands = [
+    { type: "grantLease", id: lease("l"), seconds: 600 } as const,
+    ...names.map((name) => set(name, "1", { lease: lease("l") })),
+  ];
+  return save(
+    commands.reduce((history, each) => history.decide([history.request("ordered", encodeStoreCommand(each))]), truth),
+  );
 }
 
 const from = (): string[] => ["--from-snapshot", path, "--cluster", keys.clusterPath];
@@ -227,6 +238,29 @@ describe("kv party found --from-snapshot", () => {
   });
 });
 
+describe("a snapshot with keys that have a lease", () => {
+  const LOCK = `lock/${hex(lease("l"))}-1`;
+  const init = () => kv(["init", "--dir", parties.folder.in("new"), "--without", "retention", ...from()]);
+
+  test("is neither founded on nor imported without a choice", async () => {
+    await saveWithLease("t", LOCK);
+    const why = /1 key \(t\) with a TTL or lease.*--leased-keys skip/;
+    await expectRefused(2, why);
+    expect(await init()).toMatchObject({ code: 2, err: expect.stringMatching(why) });
+    expect(existsSync(parties.folder.in("new"))).toBe(false);
+    const io = testIo();
+    const source = await openSource(io, { cluster: keys.clusterPath, output: "simple" }, path, { refusesLeased: true });
+    await expect(source({ note() {}, omit() {}, onEtcdRevision() {} }, async () => {})).rejects.toThrow(why);
+    const err = expect.stringContaining("--leased-only --leased-ttl");
+    expect(await refound("alice", "--leased-keys", "skip")).toMatchObject({ code: 0, err });
+  });
+
+  test("needs no choice if they are all keys of locks", async () => {
+    await saveWithLease(LOCK);
+    expect([(await refound("alice")).code, (await init()).code]).toEqual([0, 0]);
+  });
+});
+
 describe("kv init --from-snapshot of a cluster with a client allowlist and the malicious fault model", () => {
   beforeEach(() => oldCluster("--fault-model", "malicious", "--rotation", "7"));
 
@@ -246,14 +280,10 @@ describe("kv init --from-snapshot of a cluster with a client allowlist and the m
   });
 
   test("says how many keys with a lease it leaves out, and how to restore the retention", async () => {
-    const commands = [
-      { type: "grantLease", id: lease("l"), seconds: 600 } as const,
-      set("t", "1", { lease: lease("l") }),
-    ];
-    await save(
-      commands.reduce((history, each) => history.decide([history.request("ordered", encodeStoreCommand(each))]), truth),
+    await saveWithLease("t");
+    expect((await init(...from(), "--leased-keys", "skip")).err).toMatch(
+      /kv retention set --seconds 7200.*leaves out 1 key .*--leased-ttl/s,
     );
-    expect((await init(...from())).err).toMatch(/kv retention set --seconds 7200.*leaves out 1 key .*--leased-ttl/s);
   });
 
   test("lets --clients and --fault-model override the old settings", async () => {
