@@ -34,8 +34,9 @@ export type Workload =
 
 export type Operation = () => Promise<unknown>;
 
+/** Named so that none is a user's key. Four digits of base 36 are enough for `KEYS_MAX`. */
 export function keyOf(index: number): Uint8Array {
-  return utf8(`bench/${String(index).padStart(8, "0")}`);
+  return utf8(`bench/.kv-${index.toString(36).padStart(4, "0")}`);
 }
 
 function randomValue(bytes: number): Uint8Array {

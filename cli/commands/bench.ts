@@ -66,7 +66,7 @@ export function benchCommand(io: Io): Command {
     .addHelpText(
       ...helpTail({
         notes:
-          "The command writes keys starting at bench/00000000 and does not delete them. Throughput is the median of the rounds; latency\n" +
+          "The command writes only keys that begin with bench/.kv- and does not delete them. Throughput is the median of the rounds; latency\n" +
           "and CPU are measured over all rounds. CPU time is available for replicas on this machine and for those with /metrics.\n" +
           "Errors are counted and do not stop the measurement; the client continues after 50 ms. --timeout limits each operation\n" +
           "(default: 30s). If every operation fails, the exit code is 3.\n" +

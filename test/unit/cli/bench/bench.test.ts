@@ -194,7 +194,7 @@ describe("the workload of kv bench", () => {
     expect(seen.get).toBe(0);
   });
 
-  test("prefills the configured number of keys, and reads only those", async () => {
+  test("prefills the configured number of keys, under names that no user has, and reads only those", async () => {
     const written = new Set<string>();
     const read = new Set<string>();
     const note = (keys: Set<string>) => (key: Uint8Array) => {
@@ -204,7 +204,7 @@ describe("the workload of kv bench", () => {
     const kv = { put: note(written), get: note(read) } as unknown as BytesKv;
     const workload = { type: "mix", mix: { put: 0, get: 1 }, valueBytes: 10, keys: 3 } as const;
     await prefill(kv, workload);
-    expect([...written]).toEqual(["bench/00000000", "bench/00000001", "bench/00000002"]);
+    expect([...written]).toEqual(["bench/.kv-0000", "bench/.kv-0001", "bench/.kv-0002"]);
     const get = operationOn(kv, workload);
     for (let call = 0; call < 200; call++) await get();
     expect([...read].sort()).toEqual([...written]);
