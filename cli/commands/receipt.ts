@@ -37,7 +37,8 @@ export function receiptCommand(io: Io): Command {
           "kv verify checks a receipt offline. A receipt reveals its values to anyone who gets it, and covers at most 1,000 keys or\n" +
           "changes. For the changes of a transaction at revision 12, pass --changes-after 11 --revision 12. An old revision can be signed\n" +
           "only while it is in the history, so request the receipt with the write: put, delete and txn accept --receipt FILE. If a\n" +
-          "replica signs a false receipt, the evidence is written to FILE.evidence, or to receipt.evidence.",
+          "replica signs a false receipt, the evidence is written to FILE.evidence, or to receipt.evidence.\n" +
+          "An earlier receipt in FILE is kept as FILE.1, FILE.2 and so on.",
         json: '{"receipt":"quorate/receipt/1\\n…","file":null,"revision":"12","timeMs":1798263974724,"view":0,"signers":[0,1,2],"evidence":null}',
         examples: [
           "kv receipt greeting > greeting.receipt",

@@ -1,8 +1,9 @@
-/** Writes receipt files. The write is atomic, and only an earlier receipt is ever replaced. */
+/** Writes receipt files. The write is atomic, and replaces only an earlier receipt, of which a copy stays. */
 import {
   accessSync,
   closeSync,
   constants,
+  copyFileSync,
   existsSync,
   openSync,
   readSync,
@@ -61,6 +62,21 @@ function isReceipt(path: string): boolean {
     closeSync(file);
   }
   return start.toString("latin1") === RECEIPT_FIRST_LINE;
+}
+
+/** Copies the receipt that is about to be replaced, and returns the copy's path. @throws CommandExit (usage) */
+export async function keepEarlier({ path }: ReceiptFile): Promise<string | null> {
+  if (path === null || !statSync(path, { throwIfNoEntry: false })?.size) return null;
+  let number = 1;
+  while (existsSync(`${path}.${number}`)) number++;
+  const copy = `${path}.${number}`;
+  try {
+    copyFileSync(path, copy, constants.COPYFILE_EXCL);
+    await syncPath(copy);
+    return copy;
+  } catch (error) {
+    throw unwritable(copy, error);
+  }
 }
 
 /** Syncs the file, because a lost receipt cannot be reissued after compaction. @throws CommandExit (usage) */

@@ -10,7 +10,7 @@ import { type BytesKv, withKv } from "../cluster/session.ts";
 import type { Globals } from "../input/globals.ts";
 import { CommandExit, EXIT, endingOf } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
-import { evidenceFileOf, type ReceiptFile, receiptFileAt, saveText } from "./receipt-file.ts";
+import { evidenceFileOf, keepEarlier, type ReceiptFile, receiptFileAt, saveText } from "./receipt-file.ts";
 import { type Done, subjectOf } from "./subjects.ts";
 
 export { receiptFileAt };
@@ -29,6 +29,8 @@ export async function take(kv: BytesKv, io: Io, asked: ReceiptOptions, file: Rec
 }
 
 async function saved(io: Io, receipt: Receipt, file: ReceiptFile | null): Promise<Taken> {
+  const earlier = file && (await keepEarlier(file));
+  if (earlier) writeErr(io, `kv: the earlier receipt is kept as ${earlier}\n`);
   if (file) await saveText(file, receipt.text);
   if (!receipt.evidence) return { receipt, evidence: null };
   const { replicas, text } = receipt.evidence;

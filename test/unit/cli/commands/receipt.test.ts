@@ -119,6 +119,19 @@ describe("kv put, delete and txn with --receipt", () => {
     expect(readdirSync(folder.path).filter((name) => name.startsWith("."))).toEqual([]);
   });
 
+  test("keeps each receipt that a later one replaces", async () => {
+    const { kv, file, proven } = commands();
+    await kv(["put", "a", "1", "--receipt", file]);
+    expect(await kv(["put", "a", "2", "--receipt", file])).toMatchObject({
+      code: 0,
+      err: expect.stringContaining("r.1"),
+    });
+    await kv(["put", "a", "3"]);
+    await kv(["receipt", "a", "--file", file]);
+    const revisions = [`${file}.1`, `${file}.2`, file].map((each) => proven(readFileSync(each, "utf8")).revision);
+    expect(revisions).toEqual([1n, 2n, 3n]);
+  });
+
   test("a delete's receipt shows the deletion, or the key's absence if it did not exist", async () => {
     const { kv, file, proven } = commands();
     expect((await kv(["delete", "a", "--receipt", file])).code).toBe(1);
@@ -169,6 +182,7 @@ describe("kv put, delete and txn with --receipt", () => {
       { type: "count", prefix: "counted/" },
       { type: "txn", do: [{ type: "range", prefix: "listed/" }] },
     ];
+    rmSync(file);
     expect(await kv(["txn", "--receipt", file], JSON.stringify({ do: reads }))).toMatchObject({ code: 0, err: "" });
     expect([proven().entries.length, revealed()]).toEqual([2, ["of listed/1"]]);
   });
