@@ -18,6 +18,8 @@ import type { Finding } from "./finding.ts";
 import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
 import { type PendingProposal, proposalText } from "./rivals.ts";
 
+const UNNAMED_LISTED_MAX = 3;
+
 /** Keys and client ids are in hexadecimal digits. */
 export type AccessChange =
   | { readonly type: "grant"; readonly key: string; readonly name: string | null }
@@ -96,7 +98,12 @@ export function accessWarnings(
   // Unless its party loses all seats, at level 12, a REVOKE bars only earlier grants whose client is not exempt.
   const outlivesRemoval = ({ number, steps: theirs }: Proposal, party: string): boolean =>
     number > nowMs * 1_000 || ((level ?? 0) < SINCE.departures && revokedParties(theirs).includes(party));
+  const unnamed = present?.open ? [] : unnamedClients(present?.clients ?? [], after.names);
+  const mayHold = (parties: readonly string[]): string[] =>
+    unnamed.length === 0 ? [] : parties.map((party) => mayHoldText(party, unnamed));
+  const renewing = revoked.filter((party) => staying.includes(party));
   const keeping = [
+    ...mayHold(revoked.filter((party) => !renewing.includes(party))),
     ...(present?.open ? [] : unrevoked).map(
       (party) => `${party} is leaving, but its clients keep their rights; use kv party remove, or revoke them`,
     ),
@@ -118,11 +125,27 @@ export function accessWarnings(
   ];
   return [
     ...keeping.map((text) => ({ code: "KEEPS_ACCESS", text })),
-    ...[...returningNames(before, joining), ...unnamedSuccessors(before, after)].map((text) => ({
+    ...[...returningNames(before, joining), ...unnamedSuccessors(before, after), ...mayHold(renewing)].map((text) => ({
       code: "PARTY_ACCESS",
       text,
     })),
   ];
+}
+
+/** The clients with rights that no party's REVOKE reaches. One that a party added falls with its parent. */
+function unnamedClients(clients: ClientList["clients"], names: NamedView["names"]): string[] {
+  return clients
+    .filter(
+      ({ id, state, effective }) =>
+        (state === "granted" || state === "founding") && !names.has(id) && !effective?.parent,
+    )
+    .map(({ id }) => id);
+}
+
+function mayHoldText(party: string, ids: readonly string[]): string {
+  const more = ids.length > UNNAMED_LISTED_MAX ? ` and ${ids.length - UNNAMED_LISTED_MAX} more in kv client list` : "";
+  const which = `${ids.slice(0, UNNAMED_LISTED_MAX).join(", ")}${more}`;
+  return `${party} may hold clients without a name, which keep their rights: ${which}; revoke them, or name them with kv name set`;
 }
 
 function returningNames(before: NamedView, joining: readonly string[]): string[] {

@@ -4,12 +4,11 @@
  */
 
 import { Command, Option } from "commander";
-import type { Governance } from "../../admin/governance.ts";
 import type { JoiningParty, ProposedChange } from "../../admin/route/steps.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
-import { invocationOf, reading } from "../proposal/connection.ts";
+import { invocationOf } from "../proposal/connection.ts";
 import { submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { forceOption, PROPOSED_JSON, type ProposeOptions, withPropose, withWait } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
@@ -27,7 +26,8 @@ interface PartyOptions extends ProposeOptions {
 const JOINS =
   "The new party runs kv party init --join, starts kv-server, and sends its party file. Each approver confirms the keys in the\n" +
   "proposal with that party. The last approval waits until the new replica has fetched the state.";
-const LEAVES = "The party's named clients lose their rights. Unnamed clients are listed and keep their rights.";
+const LEAVES =
+  "The party's named clients lose their rights. Unnamed clients keep theirs, so name or revoke them first, or add --force.";
 
 function partyChange(name: string, description: string, help: { notes: string; examples: string[] }): Command {
   const threshold = new Option(
@@ -133,16 +133,5 @@ async function changeParties(io: Io, command: Command, change: ProposedChange): 
   const invocation = invocationOf(io, command);
   const options = command.opts<PartyOptions>();
   if (options.clients === "none") writeErr(io, `warning: ${NO_CLIENTS_WARNING}\n`);
-  if (change.type !== "addParty") writeErr(io, await reading(invocation, options, unnamedClientsText));
   await submitChange(invocation, options, { change, manner: "confirmed" });
-}
-
-/** Warns about unnamed clients: their owner is unknown, so the departing party may hold their keys. */
-async function unnamedClientsText(governance: Governance): Promise<string> {
-  const [{ clients }, names] = await Promise.all([governance.clients(), governance.names()]);
-  const unnamed = clients.filter(({ id, state }) => (state === "granted" || state === "founding") && !names.has(id));
-  if (unnamed.length === 0) return "";
-  const head =
-    "warning: these clients have no name, and keep their rights; revoke any that belong to the departing party:\n";
-  return head + unnamed.map(({ id }) => `  ${id}\n`).join("");
 }

@@ -260,6 +260,20 @@ describe("the effects listed in a proposal's review", () => {
     ]);
   });
 
+  test("come with a risk if a party leaves while a client without a name has rights", async () => {
+    const cluster = registry();
+    const risksOf = async (change: ProposedChange) =>
+      (await proposed(cluster, change)).review.risks.filter(({ code }) => code === "KEEPS_ACCESS");
+    const removal = { type: "removeParty", name: "dave" } as const;
+    const replacement = { type: "replaceParty", name: "dave", party: ERIN } as const;
+    for (const change of [removal, replacement])
+      expect(await risksOf(change)).toMatchObject([{ text: expect.stringContaining(hex(bytesOf(id(LONER)))) }]);
+    const renewal = await proposed(cluster, { ...replacement, party: { file: joiningParty("dave", 4, CLUSTER).file } });
+    expect([renewal.review.risks, renewal.warnings]).toEqual([[], expect.stringContaining("without a name")]);
+    cluster.name(id(LONER), "alice/app");
+    expect(await risksOf(removal)).toEqual([]);
+  });
+
   test("name, for a party's removal with a successor, the new owner of its keys", async () => {
     const { effects } = await proposed(registry(), { type: "removeParty", name: "dave", successor: "alice" });
     expect(effects).toContain('2 keys under "names/" will pass from dave to alice');
