@@ -74,7 +74,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
           `${MIRROR_NOTES}`,
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires, except from a mirror; also ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; also ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
         examples: [
           "kv get greeting",
           "kv get greeting --stamps",
@@ -101,7 +101,8 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
       };
       const fromMirrors = async () => {
         const { withMirrors } = await import("../mirror/read-mirrors.ts");
-        return withMirrors(globals, io, options, (mirror) => mirror.get(keyBytes));
+        const found = await withMirrors(globals, io, options, (mirror) => mirror.get(keyBytes));
+        return found && { ...found, leaseUnknown: true as const };
       };
       const entry = await (usesMirrors(options) ? fromMirrors() : withKv(globals, io, read, { consistency }));
       if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps, owner, timeLeft });

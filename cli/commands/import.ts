@@ -186,7 +186,10 @@ function leasedKeysOf({ leasedKeys, leasedTtl, ttl, fromEtcd }: ImportOptions): 
   return ttl === undefined ? "skip" : "ttl";
 }
 
-const keepsLeased = (options: ImportOptions): boolean => leasedKeysOf(options) !== "skip";
+function leaseHandling(options: ImportOptions): { keepsLeased: boolean; ignoresLeases: boolean } {
+  const how = leasedKeysOf(options);
+  return { keepsLeased: how !== "skip", ignoresLeases: how === "permanent" || (how === "ttl" && !options.leasedTtl) };
+}
 
 /** @throws CommandExit (usage) */
 async function fileCopy(
@@ -200,7 +203,7 @@ async function fileCopy(
   if ((etcdCacert ?? etcdCert ?? etcdKey ?? etcdUser) !== undefined) {
     throw usageError("the options that begin with --etcd- need --from-etcd");
   }
-  if (options.leasedOnly && !keepsLeased(options))
+  if (options.leasedOnly && leasedKeysOf(options) === "skip")
     throw usageError("--leased-only needs --leased-ttl TIME or --leased-keys permanent");
   if (leasedKeys === "lease")
     throw usageError(
@@ -244,7 +247,7 @@ async function fileCopy(
         note,
         omit,
         allowEmptyValues: options.allowEmptyValues,
-        keepsLeased: keepsLeased(options),
+        ...leaseHandling(options),
         checkSettings: guard?.check,
         storeTypes: async (...file) => (await import("../import/config-types.ts")).mergeTypes(kv, ...file),
       },
@@ -276,8 +279,8 @@ async function openInput(
     const { openSource } = await import("../import/sources.ts");
     return await openSource(io, globals, file, {
       formerView,
-      check: { ...options, keepsLeased: keepsLeased(options) },
-      refusesLeased: options.leasedKeys === undefined && !keepsLeased(options),
+      check: { ...options, ...leaseHandling(options) },
+      refusesLeased: options.leasedKeys === undefined && leasedKeysOf(options) === "skip",
     });
   }
   const { openConfig } = await import("../import/config-files.ts");

@@ -52,7 +52,7 @@ export function rangeCommand(io: Io): Command {
           `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
         json:
           'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires, except from a mirror; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
         examples: [
           "kv range --prefix user/",
           "kv range --from a --to b --limit 10 -o table",
@@ -104,7 +104,13 @@ async function* scanMirror(
   { limit, keysOnly, stamps }: RangeOptions,
 ): AsyncGenerator<ShownEntry> {
   for await (const { keyBytes, value, writer, timeMs, ...entry } of mirror.range({ ...range, limit })) {
-    yield { ...entry, key: keyBytes, value: keysOnly ? null : value, ...(stamps ? { writer, timeMs } : {}) };
+    yield {
+      ...entry,
+      leaseUnknown: true,
+      key: keyBytes,
+      value: keysOnly ? null : value,
+      ...(stamps ? { writer, timeMs } : {}),
+    };
   }
 }
 

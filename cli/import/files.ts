@@ -46,6 +46,8 @@ export interface FileEvents {
   readonly allowEmptyValues?: boolean | undefined;
   /** True if records with a lease are imported too. */
   readonly keepsLeased?: boolean | undefined;
+  /** True if the user has said what becomes of every key, whether it had a lease or not. */
+  readonly ignoresLeases?: boolean | undefined;
   /** Called at the end of a file of JSON lines, instead of `omit`. */
   readonly onExtent?: (extent: Extent) => void;
   /** Called if the source is proven to have all keys of the cluster. */
@@ -66,6 +68,8 @@ const HEAD_BYTES = 64;
 const DAMAGED = "the file is truncated, or the JSON around its records is invalid";
 const OUTDATED =
   "this change has a lease, but an earlier one of its key has none; keep only one of them, or import with --leased-ttl TIME";
+const FROM_MIRROR =
+  "this was read from a mirror, which does not show whether a key expires; use kv export, or add --leased-keys permanent";
 const ETCD_SNAPSHOT = { at: 16, magic: "\xed\xda\x0c\xed" };
 const ETCD_SNAPSHOT_ADVICE =
   "this is an etcd snapshot, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
@@ -136,7 +140,7 @@ function placed(error: unknown, place: string): unknown {
 
 async function* lineRecords(
   file: ImportFile,
-  { omit, onExtent, keepsLeased }: FileEvents,
+  { omit, onExtent, keepsLeased, ignoresLeases }: FileEvents,
 ): AsyncGenerator<RecordGroup> {
   const extent = new Extent();
   let number = 0;
@@ -145,7 +149,10 @@ async function* lineRecords(
   let isEmpty = true;
   /** The keys of changes without a lease. */
   const permanent = new Set<string>();
-  const inspect = (fields: Fields): void => extent.add(fields);
+  const inspect = (fields: Fields): void => {
+    if (fields.leaseUnknown && !ignoresLeases) throw new LineError(FROM_MIRROR);
+    extent.add(fields);
+  };
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
       if (last === null) head = lines;

@@ -34,7 +34,7 @@ interface SourceOptions {
   /** Accept a snapshot that only replaced keys have signed. */
   readonly formerView?: boolean | undefined;
   /** If given, a regular file is checked to its end first, and accepted as these options say. */
-  readonly check?: Acceptance & Pick<FileEvents, "keepsLeased">;
+  readonly check?: Acceptance & Pick<FileEvents, "keepsLeased" | "ignoresLeases">;
   /** Refuse keys with a lease: in a pipe when they arrive, and otherwise before the first record. */
   readonly refusesLeased?: boolean;
 }
@@ -86,6 +86,7 @@ async function openChecked(
   const check: FileEvents = {
     allowEmptyValues: acceptance.allowEmptyValues,
     keepsLeased: acceptance.keepsLeased,
+    ignoresLeases: acceptance.ignoresLeases,
     note() {},
     onEtcdRevision(revision) {
       etcdRevision = Math.max(etcdRevision, revision);

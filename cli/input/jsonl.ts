@@ -36,7 +36,7 @@ const PASSED_OVER = [
   "timeLeftMs",
   "valueHash",
 ];
-const KNOWN = new Set(["type", "key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
+const KNOWN = new Set(["type", "key", "keyBase64", "value", "valueBase64", "lease", "leaseUnknown", ...PASSED_OVER]);
 /** The lines of `kv snapshot dump`, `kv list`, `kv watch` and `kv audit log` that are not entries. */
 const OTHER_TYPES: readonly unknown[] = [
   "mark",

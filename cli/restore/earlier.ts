@@ -83,6 +83,7 @@ export async function earlierFile(
   const repeated = new NamedKeys();
   const events: FileEvents = {
     note: (text) => writeErr(io, `kv: ${text}\n`),
+    ignoresLeases: leasedKeys === "permanent",
     onEtcdRevision() {},
     onProven() {
       seen.isProven = true;

@@ -13,6 +13,8 @@ export interface ShownEntry extends ShownStamp {
   readonly modRevision: bigint;
   readonly version: number | bigint;
   readonly lease?: string;
+  /** A mirror proves no leases. Without this, an import would take the key for a permanent one. */
+  readonly leaseUnknown?: true;
   readonly owner?: string | null;
   readonly timeLeftMs?: number | null;
 }
@@ -38,6 +40,7 @@ export function entryJson(entry: ShownEntry): string {
     modRevision: String(entry.modRevision),
     version: Number(entry.version),
     lease: entry.lease,
+    leaseUnknown: entry.leaseUnknown,
     ...stampFields(entry),
     owner: entry.owner,
     timeLeftMs: entry.timeLeftMs,

@@ -175,6 +175,11 @@ describe("the command line with mirrors", () => {
     const from = ["--mirror", (await site(store.mirror())).url, "--max-age", "1h"];
     expect(await run("get", "pub/a", ...from)).toEqual({ code: 0, out: "1\n", err: "" });
     expect(JSON.parse((await run("get", "pub/a", "-o", "json", ...from)).out)).toMatchObject({ writer: hex(WRITER) });
+    for (const read of [
+      ["get", "pub/a"],
+      ["range", "--prefix", "pub/", "--limit", "1"],
+    ])
+      expect(JSON.parse((await run(...read, "-o", "json", ...from)).out)).toMatchObject({ leaseUnknown: true });
     expect(await run("get", "pub/b", ...from)).toEqual({ code: 1, out: "", err: "kv: not found: pub/b\n" });
     expect((await run("range", "--prefix", "pub/", "--limit", "2", ...from)).out).toBe("pub/a\t1\npub/a b\t<script>\n");
     expect((await run("range", "--prefix", "pub/a ", "--keys-only", ...from)).out).toBe("pub/a b\n");

@@ -138,3 +138,18 @@ describe.for(["--revision 2", "-"])("kv restore %s, with a key that had a TTL", 
     });
   });
 });
+
+test.for([
+  ["import -", 2],
+  ["import - --leased-ttl 1h", 2],
+  ["import - --leased-keys skip", 2],
+  ["restore - --prefix p/ --yes", 2],
+  ["import - --ttl 1h", 0],
+  ["import - --leased-keys permanent", 0],
+  ["restore - --prefix p/ --yes --leased-keys permanent", 0],
+] as const)("with JSON from a mirror, which shows no leases, kv %s exits with %i", async ([line, code]) => {
+  const { kv, listed } = newCluster();
+  const err = code === 0 ? "" : expect.stringContaining("read from a mirror");
+  expect(await kv(line, '{"key":"p/a","value":"1","leaseUnknown":true}\n')).toMatchObject({ code, err });
+  expect(await listed()).toBe(code === 0 ? "p/a\t1\n" : "");
+});
