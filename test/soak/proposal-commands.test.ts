@@ -124,11 +124,12 @@ test("two of three administrators use kv proposals to upgrade the cluster, name 
   await good(kv("party", "init", "erin", ...init));
   cluster.launch(5, { home: at("erin") });
   const replace = ["party", "replace", "dave", at("erin/erin.party.json")];
+  await refused(as("alice", ...replace, "--propose"), `which keep their rights: ${cluster.file.clients[0]}`);
+  replace.push("--force");
   await refused(as("alice", ...replace), "add --propose");
   const waiting = await json("alice", ...replace, "--propose");
   const made = await good(as("alice+bob", ...replace, "--yes"));
   expect(made.err).toContain(`voids the pending proposal ${waiting.id.slice(0, 12)}`);
-  expect(made.err).toContain(`revoke any that belong to the departing party:\n  ${cluster.file.clients[0]}`);
 
   type Log = { entries: { title: string; signers: { name: string }[]; fields: { label: string; value: string }[] }[] };
   const { entries } = await json<Log>("erin/admin", "proposal", "log");

@@ -37,7 +37,7 @@ import {
 import { put, remove, set, txn } from "../service/store/fixture.ts";
 import { DAY_MS, joiningParty, NOW_MS, proposalOf, reviewed, steps } from "./named-parties.ts";
 import { readsOf } from "./party-reads.ts";
-import { proposed, proposedAt, registry } from "./registry.ts";
+import { proposed, proposedAt, registry, withAllNamed } from "./registry.ts";
 
 const granting = (label: string, rights: Granted, name?: string): Step => {
   const grant = encodeGrant(grantOf(label, rights));
@@ -227,7 +227,7 @@ test.each<[string, ProposedChange, string[]]>([
   ["a new party", { type: "addParty", party: ERIN }, ["NEW_KEYS"]],
   ["a replacement", REPLACE, ["NEW_KEYS"]],
 ])("the proposal that kv writes for %s has no needless warning", async (_, change, codes) => {
-  const { review } = await proposed(registry(LEVEL_NEWEST - 1), change);
+  const { review } = await proposed(withAllNamed(registry(LEVEL_NEWEST - 1)), change);
   expect([...review.refusals, ...review.risks, ...review.warnings].map(({ code }) => code)).toEqual(codes);
 });
 
@@ -270,7 +270,7 @@ describe("the effects listed in a proposal's review", () => {
       expect(await risksOf(change)).toMatchObject([{ text: expect.stringContaining(hex(bytesOf(id(LONER)))) }]);
     const renewal = await proposed(cluster, { ...replacement, party: { file: joiningParty("dave", 4, CLUSTER).file } });
     expect([renewal.review.risks, renewal.warnings]).toEqual([[], expect.stringContaining("without a name")]);
-    cluster.name(id(LONER), "alice/app");
+    withAllNamed(cluster);
     expect(await risksOf(removal)).toEqual([]);
   });
 

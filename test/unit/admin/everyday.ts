@@ -9,7 +9,7 @@ import { CLUSTER } from "../service/fixtures.ts";
 import { adding, administratorOf, id, keyOf, only, PARTIES, quota, rule, Shared } from "../service/rules/fixture.ts";
 import { put } from "../service/store/fixture.ts";
 import { joiningParty, NOW_MS } from "./named-parties.ts";
-import { proposedAt } from "./registry.ts";
+import { proposedAt, withAllNamed } from "./registry.ts";
 
 export const ADMINISTRATORS = PARTIES.map(administratorOf);
 export const NEW_KEY = keyOf("new administrator").signKey;
@@ -27,7 +27,7 @@ export function parties(): Shared {
   for (const party of PARTIES) cluster.grant(party, { read: [""], write: [`${party}/`] });
   cluster.run("dave", adding("dave", "dave/app", only("names/")));
   cluster.tries("dave/app", put("names/elm", ""), put("names/oak", ""));
-  return cluster;
+  return withAllNamed(cluster);
 }
 
 /** The fixture signs with one key, so only the review is told of the threshold. */

@@ -4,7 +4,8 @@ import type { StepContext } from "../../../admin/review/standard-steps.ts";
 import type { ProposedChange } from "../../../admin/route/steps.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
-import { adding, only, PARTIES, rule, Shared } from "../service/rules/fixture.ts";
+import { ALICE } from "../service/fixtures.ts";
+import { adding, id, LONER, only, PARTIES, rule, Shared } from "../service/rules/fixture.ts";
 import { put } from "../service/store/fixture.ts";
 import { NOW_MS, proposalOf, reviewed, steps } from "./named-parties.ts";
 import { readsOf, withStatus } from "./party-reads.ts";
@@ -14,6 +15,12 @@ export function registry(level = LEVEL_NEWEST): Shared {
   for (const party of PARTIES) cluster.grant(party, { read: [""], write: [`${party}/`] });
   cluster.run("dave", adding("dave", "dave/app", only("names/")));
   cluster.tries("dave/app", put("names/elm", ""), put("names/oak", ""));
+  return cluster;
+}
+
+/** Without a name, these two clients of the fixture are a risk whenever a party leaves. */
+export function withAllNamed(cluster: Shared): Shared {
+  for (const client of [id(LONER), ALICE]) cluster.name(client, "auditor");
   return cluster;
 }
 
