@@ -9,11 +9,11 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { isPolicyOrSuccessorKey, OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
+import { wasQueued } from "../input/leased-keys.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import { eraseLine } from "../terminal/progress.ts";
-import { wasQueued } from "./leased-keys.ts";
-import { NamedKeys } from "./named-keys.ts";
 import type { ImportRecord, RecordGroup } from "./records.ts";
 
 export const LEASED_KEYS = ["lease", "skip", "permanent"] as const;

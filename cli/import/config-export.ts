@@ -11,13 +11,13 @@ import { DeployedSettings, type Setting, type TypesAbove } from "../../protocol/
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { asciiJson, type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import { printable } from "../terminal/text.ts";
 import { formatEnvLine } from "./config-env.ts";
 import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, TOO_LARGE } from "./config-formats.ts";
 import { writeJson, writeYaml } from "./config-writers.ts";
 import { checkEnv, type EnvOptions } from "./env-hazards.ts";
 import { isLockKey } from "./lock-keys.ts";
-import { NamedKeys } from "./named-keys.ts";
 import { checkYamlSize } from "./yaml-values.ts";
 
 export interface ConfigExport extends ConfigOptions, EnvOptions {

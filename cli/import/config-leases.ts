@@ -11,9 +11,9 @@ import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import { printable } from "../terminal/text.ts";
 import { isLockKey } from "./lock-keys.ts";
-import { NamedKeys } from "./named-keys.ts";
 import type { ImportTarget, RecordGroup } from "./records.ts";
 
 /** For a key that others keep changing. */

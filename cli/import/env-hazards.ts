@@ -5,7 +5,7 @@
 import { concat, utf8 } from "../../protocol/base/bytes.ts";
 import type { Setting } from "../../protocol/config/deployed-settings.ts";
 import { LineError } from "../input/jsonl.ts";
-import { NamedKeys } from "./named-keys.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 
 const NAMED_MAX = 20;
 

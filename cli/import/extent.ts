@@ -12,8 +12,8 @@ import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { canonicalPrefixes, covers, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Fields, type KeyValue, LineError, part, recordLine } from "../input/jsonl.ts";
 import { addSums, hashOf, Marks } from "../input/marks.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import { printable } from "../terminal/text.ts";
-import { NamedKeys } from "./named-keys.ts";
 
 const overlap = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a);
 

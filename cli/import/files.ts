@@ -24,11 +24,11 @@ import {
   part,
   UNCHANGED_ETCD,
 } from "../input/jsonl.ts";
+import { CONSUL_LOCK } from "../input/leased-keys.ts";
 import { usageError } from "../terminal/exit.ts";
 import { adviseFormat, guessFormat } from "./config-formats.ts";
 import type { FileTypes } from "./config-object.ts";
 import { Extent } from "./extent.ts";
-import { CONSUL_LOCK } from "./leased-keys.ts";
 import type { RecordGroup } from "./records.ts";
 
 export interface ImportFile {

@@ -15,11 +15,11 @@ import type { BytesKv } from "../cluster/session.ts";
 import { checkedRecord, type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import { progressOn } from "../terminal/progress.ts";
 import { counted, printable } from "../terminal/text.ts";
 import type { Arrival } from "./arrival.ts";
 import { CopiedLeases } from "./leases.ts";
-import { NamedKeys } from "./named-keys.ts";
 import { type ImportCount, type ImportRecord, importRecords, type RecordGroup } from "./records.ts";
 
 export type EtcdSource = Pick<EtcdClient, "count" | "pages" | "leaseSeconds" | "v2Keys">;

@@ -7,16 +7,16 @@ import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import type { VerifiedSnapshot } from "../../server/snapshot/verify.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
+import { LEASED_CHOICES, leasedKeysIn, needsChoice } from "../input/leased-keys.ts";
 import { isPipe, isStdin } from "../input/piped-files.ts";
 import { withCopy } from "../snapshot/source.ts";
 import { doubtAbout, warningsText } from "../snapshot/text.ts";
 import { knownViews, withVerified } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import { type Acceptance, requireAccepted } from "./arrival.ts";
 import { type FileEvents, type ImportFile, isFromEtcdctl, openFile, peeked, type Reader, readerOf } from "./files.ts";
-import { LEASED_CHOICES, leasedKeysIn, needsChoice } from "./leased-keys.ts";
-import { NamedKeys } from "./named-keys.ts";
 import type { RecordGroup } from "./records.ts";
 
 const GROUP_BYTES = 64 * 1024;

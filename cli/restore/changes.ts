@@ -11,8 +11,8 @@ import { isTypesName } from "../../protocol/config/deployed-settings.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { isLockKey } from "../import/lock-keys.ts";
-import { NamedKeys } from "../import/named-keys.ts";
 import { awaitsHistory } from "../import/records.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import { printable } from "../terminal/text.ts";
 
 const STEP_CHANGES_MAX = 128;

@@ -10,13 +10,13 @@ import type { BytesKv } from "../cluster/session.ts";
 import type { FileTypes } from "../import/config-object.ts";
 import { Extent } from "../import/extent.ts";
 import type { FileEvents } from "../import/files.ts";
-import { LEASED_CHOICES, needsChoice } from "../import/leased-keys.ts";
-import { NamedKeys } from "../import/named-keys.ts";
 import { openSource } from "../import/sources.ts";
 import type { Globals } from "../input/globals.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
+import { LEASED_CHOICES, needsChoice } from "../input/leased-keys.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
 import type { EarlierValues, Plan } from "./changes.ts";
 
 export interface Earlier {

@@ -6,7 +6,7 @@
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { SnapshotContents } from "../../server/snapshot/contents.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
-import { leasedKeysIn } from "../import/leased-keys.ts";
+import { leasedKeysIn } from "../input/leased-keys.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { ACCEPT_FORMER, damagedViewsText, doubtAbout } from "./text.ts";

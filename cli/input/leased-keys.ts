@@ -5,8 +5,8 @@
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import type { SnapshotContents } from "../../server/snapshot/contents.ts";
-import type { KeyValue } from "../input/jsonl.ts";
-import { NamedKeys } from "./named-keys.ts";
+import { NamedKeys } from "../terminal/named-keys.ts";
+import type { KeyValue } from "./jsonl.ts";
 
 /** Stands for the lease of Consul's locks and semaphores. Of its other keys, an export shows no session. */
 export const CONSUL_LOCK = "consul";

@@ -1,5 +1,5 @@
 /** Counts keys, and names the first ones in a message. */
-import { counted, printable } from "../terminal/text.ts";
+import { counted, printable } from "./text.ts";
 
 export class NamedKeys {
   count = 0;
