@@ -71,7 +71,7 @@ test("kv lists, exports, imports and restores the keys under a prefix", async ()
   for (const listing of listings) {
     const path = saved(await out(...listing, "-o", "json"));
     await client.delete("shop/b");
-    await out("import", path);
+    await out("import", path, "--leased-keys", "skip");
     expect(await out("get", "shop/b"), listing.join(" ")).toBe("newest\n");
   }
   const dump = saved(await out("snapshot", "dump", snapshot));
@@ -83,7 +83,9 @@ test("kv lists, exports, imports and restores the keys under a prefix", async ()
   expect(await kv("restore", dump, "--prefix", "shop/", "--dry-run")).toMatchObject(previewed);
   for (const source of [dump, snapshot]) {
     await client.delete("shop/c/2");
-    expect(await kv("import", source)).toMatchObject({
+    expect(await kv("import", source)).toMatchObject({ code: 2, err: expect.stringContaining("(shop/session)") });
+    expect(await client.get("shop/c/2")).toBeNull();
+    expect(await kv("import", source, "--leased-keys", "skip")).toMatchObject({
       code: 0,
       err: expect.stringContaining("skipped 1 key (shop/session)"),
     });
