@@ -145,7 +145,7 @@ function unnamedClients(clients: ClientList["clients"], names: NamedView["names"
 function mayHoldText(party: string, ids: readonly string[]): string {
   const more = ids.length > UNNAMED_LISTED_MAX ? ` and ${ids.length - UNNAMED_LISTED_MAX} more in kv client list` : "";
   const which = `${ids.slice(0, UNNAMED_LISTED_MAX).join(", ")}${more}`;
-  return `${party} may hold clients without a name, which keep their rights: ${which}; revoke them, or name them with kv name set`;
+  return `${party} may hold clients without a name, which keep their rights: ${which}; revoke them, or name them with kv name set ID=NAME`;
 }
 
 function returningNames(before: NamedView, joining: readonly string[]): string[] {

@@ -85,7 +85,10 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv party init.*--join/, { place: "alone" }],
   [/^kv party init/, { place: "empty" }],
   [/^kv party remove/, { ...CHANGE, before: "kv name set 3=dave admin.key=alice", options: "--yes --force" }],
-  [/^kv party (add|replace)/, { ...CHANGE, before: `kv name set 3=dave client.key=alice; ${ERIN}`, options: "--yes" }],
+  [
+    /^kv party (add|replace)/,
+    { ...CHANGE, before: `kv name set 3=dave $(kv id client.key -o raw)=alice; ${ERIN}`, options: "--yes" },
+  ],
   [/^kv name set alice/, { before: ALICE }],
   [/^kv client add/, { place: "alone", before: MAIN_CLIENT, options: AS_ALICE }],
   [/^kv client revoke alice/, { place: "alone", before: SHOP, options: AS_ALICE }],
