@@ -6,8 +6,9 @@
 import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../platform/json-objects.ts";
 import { systemCause } from "../../platform/system-cause.ts";
-import { latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
+import { leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import {
   checkedRecord,
   decodedPieces,
@@ -23,6 +24,7 @@ import {
   part,
   UNCHANGED_ETCD,
 } from "../input/jsonl.ts";
+import { CONSUL_LOCK } from "../input/leased-keys.ts";
 import { usageError } from "../terminal/exit.ts";
 import { adviseFormat, guessFormat } from "./config-formats.ts";
 import type { FileTypes } from "./config-object.ts";
@@ -44,6 +46,8 @@ export interface FileEvents {
   readonly allowEmptyValues?: boolean | undefined;
   /** True if records with a lease are imported too. */
   readonly keepsLeased?: boolean | undefined;
+  /** True if the user has said what becomes of every key, whether it had a lease or not. */
+  readonly ignoresLeases?: boolean | undefined;
   /** Called at the end of a file of JSON lines, instead of `omit`. */
   readonly onExtent?: (extent: Extent) => void;
   /** Called if the source is proven to have all keys of the cluster. */
@@ -64,6 +68,8 @@ const HEAD_BYTES = 64;
 const DAMAGED = "the file is truncated, or the JSON around its records is invalid";
 const OUTDATED =
   "this change has a lease, but an earlier one of its key has none; keep only one of them, or import with --leased-ttl TIME";
+const FROM_MIRROR =
+  "this was read from a mirror, which does not show whether a key expires; use kv export, or add --leased-keys permanent";
 const ETCD_SNAPSHOT = { at: 16, magic: "\xed\xda\x0c\xed" };
 const ETCD_SNAPSHOT_ADVICE =
   "this is an etcd snapshot, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
@@ -134,7 +140,7 @@ function placed(error: unknown, place: string): unknown {
 
 async function* lineRecords(
   file: ImportFile,
-  { omit, onExtent, keepsLeased }: FileEvents,
+  { omit, onExtent, keepsLeased, ignoresLeases }: FileEvents,
 ): AsyncGenerator<RecordGroup> {
   const extent = new Extent();
   let number = 0;
@@ -143,7 +149,10 @@ async function* lineRecords(
   let isEmpty = true;
   /** The keys of changes without a lease. */
   const permanent = new Set<string>();
-  const inspect = (fields: Fields): void => extent.add(fields);
+  const inspect = (fields: Fields): void => {
+    if (fields.leaseUnknown && !ignoresLeases) throw new LineError(FROM_MIRROR);
+    extent.add(fields);
+  };
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
       if (last === null) head = lines;
@@ -275,9 +284,14 @@ async function* etcdRecords(file: ImportFile, events: FileEvents): AsyncGenerato
     if (unknown) throw new LineError(`unknown field ${JSON.stringify(unknown)}; ${UNCHANGED_ETCD}`);
     count++;
     hasValue.push(value !== "" || allowEmptyValues === true);
-    // `JSON.parse` has rounded the id of the lease, but only its presence matters.
-    const leased = Number(lease) === 0 ? {} : { lease: "etcd" };
-    return { key: fromBase64(key, "key"), value: fromBase64(value, "value"), ...leased };
+    const record = { key: fromBase64(key, "key"), value: fromBase64(value, "value") };
+    if (Number(lease) === 0) return record;
+    // `JSON.parse` has rounded the id of the lease. It matters only to a lock's key, whose name has the exact one.
+    const ids = leasesNamedBy(latin1(record.key)).map((id) => hex(bytesOf(id)));
+    return {
+      ...record,
+      lease: ids.find((id) => Number(BigInt.asIntN(64, BigInt(`0x${id}`))) === Number(lease)) ?? "etcd",
+    };
   };
   let [missing, lacking] = [0, 0];
   let [hasMore, isTold] = [false, false];
@@ -375,7 +389,7 @@ async function* consulRecords(file: ImportFile, { note, omit }: FileEvents): Asy
     return {
       key: part({ key }, "key"),
       value: fromBase64(value ?? "", "value"),
-      ...(isLock ? { lease: "consul" } : {}),
+      ...(isLock ? { lease: CONSUL_LOCK } : {}),
     };
   };
   yield* objectRecords(file, new JsonObjects(1), recordOf, (list) => {
