@@ -3,7 +3,7 @@
  * no such choice, because it means nothing without its holder.
  */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { leasesNamedBy } from "../../protocol/store/lock-queue.ts";
+import { hasSdkName, leasesNamedBy } from "../../protocol/store/lock-queue.ts";
 import type { SnapshotContents } from "../../server/snapshot/contents.ts";
 import { NamedKeys } from "../terminal/named-keys.ts";
 import type { KeyValue } from "./jsonl.ts";
@@ -14,11 +14,16 @@ export const CONSUL_LOCK = "consul";
 export const LEASED_CHOICES =
   "add --leased-ttl TIME to keep such keys with a new TTL, or --leased-keys skip to leave them out";
 
+/** A program chose such an id, so `users/42` with the lease 42 may be an ordinary key. */
+const SMALL_ID = "00000000";
+
 type Leased = Pick<KeyValue, "key" | "lease">;
 
 /** Whether the key waited for a lock or election, or held it, in whichever cluster. */
 export function wasQueued({ key, lease }: Leased): boolean {
-  return lease !== undefined && leasesNamedBy(latin1(key)).some((id) => hex(bytesOf(id)) === lease);
+  const name = latin1(key);
+  if (lease === undefined || (lease.startsWith(SMALL_ID) && !hasSdkName(name))) return false;
+  return leasesNamedBy(name).some((id) => hex(bytesOf(id)) === lease);
 }
 
 export function needsChoice(record: Leased): boolean {

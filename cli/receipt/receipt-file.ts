@@ -67,15 +67,15 @@ function isReceipt(path: string): boolean {
 /** Copies the receipt that is about to be replaced, and returns the copy's path. @throws CommandExit (usage) */
 export async function keepEarlier({ path }: ReceiptFile): Promise<string | null> {
   if (path === null || !statSync(path, { throwIfNoEntry: false })?.size) return null;
-  let number = 1;
-  while (existsSync(`${path}.${number}`)) number++;
-  const copy = `${path}.${number}`;
-  try {
-    copyFileSync(path, copy, constants.COPYFILE_EXCL);
-    await syncPath(copy);
-    return copy;
-  } catch (error) {
-    throw unwritable(copy, error);
+  for (let number = 1; ; number++) {
+    const copy = `${path}.${number}`;
+    try {
+      copyFileSync(path, copy, constants.COPYFILE_EXCL);
+      await syncPath(copy);
+      return copy;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw unwritable(copy, error);
+    }
   }
 }
 

@@ -51,6 +51,7 @@ function collector(leasedKeys: Consent["leasedKeys"]) {
     const isLeftAlone = record.lease && (leasedKeys === "skip" || !needsChoice(record));
     values.set(name, isLeftAlone ? null : record.value);
     if (record.lease && leasedKeys === undefined) expiring.add(name);
+    else expiring.delete(name);
   };
   return { values, expiring, add };
 }
@@ -104,8 +105,9 @@ export async function earlierFile(
           const name = latin1(key);
           if (!name.startsWith(start)) continue;
           const before = values.get(name);
-          if (before && !sameBytes(before, value)) repeated.add(key);
+          const didExpire = expiring.has(name);
           add(record);
+          if (before && (!sameBytes(before, value) || didExpire !== expiring.has(name))) repeated.add(key);
         }
       }
     });

@@ -151,7 +151,11 @@ function receive(
     if (++carrier.controlFrames > CONTROL_FRAMES_MAX) cut("FLOOD");
   };
   socket.on("ping", control).on("pong", control).on("close", release);
-  socket.on("message", (data: Buffer, isBinary: boolean) => session.received(data, isBinary));
+  socket.on("message", (data: Buffer, isBinary: boolean) => {
+    // The next message is a new one, and so the last to be evicted for its age.
+    release();
+    session.received(data, isBinary);
+  });
   // Runs after `ws` has parsed the read, also if the read ended the connection.
   stream.on("data", () => {
     const bytes = heldBytes(socket);

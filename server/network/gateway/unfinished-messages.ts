@@ -1,6 +1,7 @@
 /**
- * Bounds what `ws` holds for messages that have not arrived whole. The account with the most loses the connection with
- * its largest.
+ * Bounds what `ws` holds for messages that have not arrived whole. An account with over a quarter of the budget loses
+ * the connection with its largest. Otherwise the oldest message loses its connection: with many keys, a client can keep
+ * each account smaller than a correct one, but a correct client finishes its message as fast as its link allows.
  */
 import type { WebSocket } from "ws";
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -40,6 +41,7 @@ export interface Holder {
 }
 
 export class UnfinishedMessages {
+  /** In the order in which the messages began. */
   readonly #held = new Map<Holder, number>();
   readonly #bytesMax: number;
   #bytes = 0;
@@ -52,10 +54,18 @@ export class UnfinishedMessages {
     this.#bytes += bytes - (this.#held.get(holder) ?? 0);
     this.#held.set(holder, bytes);
     while (this.#bytes > this.#bytesMax) {
-      const largest = largestHolder(this.#held) ?? holder;
-      this.release(largest);
-      largest.evict();
+      const loser = this.#loser() ?? holder;
+      this.release(loser);
+      loser.evict();
     }
+  }
+
+  #loser(): Holder | undefined {
+    const largest = largestHolder(this.#held);
+    const account = largest?.account;
+    let bytes = 0;
+    for (const [each, held] of this.#held) if (each.account === account) bytes += held;
+    return bytes > this.#bytesMax / 4 ? largest : this.#held.keys().next().value;
   }
 
   release(holder: Holder): void {

@@ -153,3 +153,17 @@ test.for([
   expect(await kv(line, '{"key":"p/a","value":"1","leaseUnknown":true}\n')).toMatchObject({ code, err });
   expect(await listed()).toBe(code === 0 ? "p/a\t1\n" : "");
 });
+
+test("an ordinary key that is named after a small lease id is not taken for a lock's", async () => {
+  const { kv, listed } = newCluster();
+  const input = '{"key":"users/42","value":"v","lease":"000000000000002a"}\n';
+  expect((await kv("import -", input)).code).toBe(2);
+  expect((await kv("import - --leased-keys permanent", input)).code).toBe(0);
+  expect(await listed()).toBe("users/42\tv\n");
+});
+
+test("kv restore refuses a file that has a key with and without a lease", async () => {
+  const input = '{"key":"p/k","value":"v","lease":"07"}\n{"key":"p/k","value":"v"}\n';
+  const err = expect.stringContaining("mixes several states");
+  expect(await newCluster().kv("restore - --prefix p/ --yes --leased-ttl 1h", input)).toMatchObject({ code: 2, err });
+});

@@ -44,3 +44,13 @@ test("the account with the most bytes loses connections until the rest fits", ()
   hold("newest", 30);
   expect(evicted).toEqual(["many 20", "many 19"]);
 });
+
+test("among many small accounts the oldest message loses, and not a new one that is larger", () => {
+  const budget = new UnfinishedMessages(100);
+  const evicted: string[] = [];
+  const hold = (account: string, bytes: number): void =>
+    budget.hold({ account, evict: () => evicted.push(account) }, bytes);
+  for (const account of "abcdefghij") hold(account, 10);
+  hold("correct", 20);
+  expect(evicted).toEqual(["a", "b"]);
+});
