@@ -114,7 +114,7 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/\$PROPOSAL/, { before: PROPOSED() }],
   [/^kv proposal import/, { before: `${PROPOSED()}; kv proposal export $PROPOSAL p.json` }],
   [/^kv sign p\.json/, { before: `${PROPOSED()}; kv proposal export $PROPOSAL p.json`, options: "--yes" }],
-  [/^kv init.*--from-snapshot/, { before: "kv snapshot save backup.qsnap" }],
+  [/^kv init.*--from-snapshot/, { place: "alone", before: "kv snapshot save backup.qsnap" }],
   [/^kv init --(join|rotate-key)/, { place: "alone" }],
   [/^kv init/, { place: "empty" }],
   [/--file README/, { before: "echo text >README.md; kv delete readme || true" }],
