@@ -19,7 +19,7 @@ import { commandOf, startProgram } from "./benchmarks.ts";
 import { sitesIn } from "./harness/sites.ts";
 
 /**
- * The most important first. Rounds are shorter and data is smaller than by default, so that all fit into 40 minutes on
+ * The most important first. Rounds are shorter and data is smaller than by default, so that all fit into an hour on
  * two cores.
  */
 const PARTS = [

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 
 /** By name: the program, with its first argument if it has one, and a line for the list. */
 export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: string]> = new Map([
-  ["all", ["all.ts", "every figure of docs/performance.md, in about 40 minutes"]],
+  ["all", ["all.ts", "every figure of docs/performance.md, in under an hour"]],
   ["peers", ["etcd/peers.ts", "throughput, latency, CPU time and memory of both modes beside etcd"]],
   ["interfaces", ["interfaces/main.ts", "ten tasks through the SDK, kv and kv etcd, each beside etcd"]],
   ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
