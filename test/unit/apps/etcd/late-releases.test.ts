@@ -152,7 +152,7 @@ test.for(["0", "66"])("the key of lease %s is deleted in the first pause between
   const { key } = await takes.Lock();
   let left = 20;
   const pause = () => new Promise<void>((resolve) => one.clock.after(150, resolve));
-  precedeWrites(one, () => pause().then(() => left-- > 0 && kv.put(key, "alive", { keepTtl: true })));
+  precedeWrites(one, () => pause().then(async () => left-- > 0 && kv.put(key, "alive", { keepTtl: true })));
   const deleting = one.start("etcdserverpb.KV/DeleteRange", { key: base64(key) }, new AbortController().signal);
   expect([(await awaitResult(one.clock, deleting, 6_000)).deleted, await read()]).toEqual(["1", undefined]);
 });
