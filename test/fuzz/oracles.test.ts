@@ -16,7 +16,7 @@ function search(oracle: Oracle, casesMax: number): Promise<Report> {
 }
 
 test("reads, screening and restarts change no reply and no stored entry", OPTIONS, async () => {
-  const report = await search(ORACLES.twin, searched(100, 8));
+  const report = await search(ORACLES.twin, searched(100, 20));
   expect(report.findings).toEqual([]);
   expect(report.namesIn("outcomes")).toEqual(
     expect.arrayContaining(["written", "deleted", "txn", "leaseGranted", "statement executed", "NOT_PERMITTED"]),
