@@ -6,13 +6,15 @@
 import { deepStrictEqual } from "node:assert";
 import { runInNewContext } from "node:vm";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
-import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { encodeUpgrade } from "../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../protocol/ordering/batch.ts";
-import type { Request } from "../../protocol/ordering/request.ts";
+import { DATED_READ, type Request } from "../../protocol/ordering/request.ts";
 import { encodeClientLimit } from "../../protocol/ordering/settings.ts";
+import { decodeResults } from "../../protocol/store/commands.ts";
+import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
 import { Executor } from "../../server/service/executor.ts";
 import { seeded } from "../simulation/random.ts";
 import { CLUSTER, kv } from "../unit/service/fixtures.ts";
@@ -94,7 +96,12 @@ function run(seed: number): number {
     known.revision = steady.executor.revision;
     const read = inputs.request({ level, nowMs, kind: "unordered" });
     const answer = read && steady.executor.query(read);
-    if (answer) resultsIn(answer.result);
+    // The date that follows the results of a dated read is not a store result.
+    const dates = level >= SINCE.datedReads && read?.ackedBelow === DATED_READ;
+    if (answer)
+      decodeResults(answer.result)
+        .slice(0, dates ? read.commands.length : undefined)
+        .map(decodeStoreResult);
     if (random.chance(0.2)) restarted.restart();
   }
   deepStrictEqual(steady.executor.level, level, "the level");
