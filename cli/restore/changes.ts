@@ -86,9 +86,9 @@ export async function planOf(
     if (isShared && !isTypesName(latin1(key.subarray(prefix.length)))) shared++;
     if (isConfiguration && lease && value && Buffer.compare(value, now) !== 0) blocked.add(key);
     const present = { revision: modRevision, valueBytes: now.length, writer };
-    if (value === null || (lease && (value === undefined || isConfiguration))) leased++;
-    else if (value && expiring?.has(latin1(key)) && Buffer.compare(value, now) === 0) leased++;
-    else if (value === undefined ? keepsNew : !lease && Buffer.compare(value, now) === 0) unchanged++;
+    const isSame = value && Buffer.compare(value, now) === 0 && Boolean(lease) === Boolean(expiring?.has(latin1(key)));
+    if (value === null || (lease && (value === undefined || isConfiguration || isSame))) leased++;
+    else if (value === undefined ? keepsNew : isSame) unchanged++;
     else
       changes.push({
         type: value ? "change" : "delete",
