@@ -1,6 +1,6 @@
 /**
- * Refuses the settings that a shell, Docker or python-dotenv would execute or misread in a `.env` file. No list of
- * names can be complete, so a file that passes is not safe to source either.
+ * Refuses the settings that a shell, Docker or python-dotenv would execute or misread in a `.env` file. Loading a file
+ * that passes runs nothing. What a program later does with a variable is up to that program.
  */
 import { concat, utf8 } from "../../protocol/base/bytes.ts";
 import type { Setting } from "../../protocol/config/deployed-settings.ts";
@@ -51,6 +51,14 @@ const LINE_BREAK: Hazard = {
 };
 
 const QUOTING_HAZARDS: readonly Hazard[] = [
+  {
+    // Quotes do not stop arithmetic from expanding a subscript, and any script can declare any name an integer.
+    applies: (value) => {
+      const subscript = value.search(/\w\[/);
+      return subscript >= 0 && /[$`]/.test(value.slice(subscript, value.lastIndexOf("]") + 1));
+    },
+    text: (keys) => `a shell that takes the value for a number would run a command in ${keys}`,
+  },
   {
     applies: (value) => value.endsWith("\\"),
     text: (keys) => `python-dotenv would lose ${keys}, whose value ends in a backslash, and maybe the lines after it`,

@@ -76,6 +76,9 @@ test.for(["", " --format env"])("export --nested%s is a usage error", async (fla
 
 test.for([
   ["OPTIND", "x[$(date)]", "special meaning"],
+  ["PORT", "1+x[$(date)]", "would run a command"],
+  ["PORT", "x[`date`]", "would run a command"],
+  ["PORT", "x[$A$B]", "would run a command"],
   ["PATH", "/tmp", "special meaning"],
   ["LD_PRELOAD", "a.so", "special meaning"],
   ["db.host", "a", "as a command"],
@@ -97,6 +100,8 @@ test.for([
   ["bWFkZSB1cA==", "", "bWFkZSB1cA=="],
   ["https://zürich.example/?a=b", "", "https://zürich.example/?a=b"],
   ["=ls", "", "'=ls'"],
+  ["^v[0-9]+$", "", "'^v[0-9]+$'"],
+  ['{"a":["$b"]}', "", `'{"a":["$b"]}'`],
   ["C:\\new $HOME $(date) {a}", "", "'C:\\new $HOME $(date) {a}'"],
   ["it's a\\", " --no-quotes", "it's a\\"],
 ] as const)("the value %j is exported%s as %s", async ([value, flags, written]) => {
