@@ -6,6 +6,7 @@
  * It measures no time, so a seed gives the same verdict on any machine.
  */
 import { setFlagsFromString } from "node:v8";
+import { useSmallPool } from "../../../platform/buffer-pool.ts";
 import { GcTrigger } from "../../../platform/gc-trigger.ts";
 import { REQUEST_COMMANDS_MAX, TXN_LIST_MAX } from "../../../protocol/base/limits.ts";
 import { LOW_MEMORY } from "../../../protocol/ordering/space-report.ts";
@@ -105,6 +106,8 @@ class HeapSearch {
   readonly #worst = new Map<string, { readonly bytes: number; readonly text: string }>();
 
   constructor(say: Run["say"]) {
+    // As at a replica's start: the bounds of the caches assume it.
+    useSmallPool();
     this.report = new Report(say);
   }
 
