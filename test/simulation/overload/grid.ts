@@ -58,25 +58,29 @@ export const VALUES = {
 
 export type Cell = { readonly [Dimension in keyof typeof VALUES]: (typeof VALUES)[Dimension][number] };
 
-/** In these cells, a change of the schedule alone moves the mean of three seeds by more than the grid tolerates. */
-const NOISY_CELLS: ReadonlySet<string> = new Set([
-  "5ms/10Mbit/burst30/allPause/malicious",
-  "5ms/lossy/burst3/allPause/bft4",
-  "15s/4.2Mbit/retries/crash/bft7",
-  "30s/fast/1.5MB/crash/bft4",
-  "5ms/lossy/1.5MB/none/bft4",
-  "3s/fast/burst3/crash/cft3",
-  "15s-some/lossy/1.5MB/twoPause/cft3",
-  "5ms/4.2Mbit/burst30/crash/cft3",
-  "30s-some/lossy/retries/allPause/bft7",
-]);
+/**
+ * The seeds of cells in which a change of the schedule alone moves the mean of three by more than the grid tolerates.
+ */
+const NOISY_CELLS: Readonly<Record<string, number>> = {
+  "5ms/10Mbit/burst30/allPause/malicious": 12,
+  "5ms/lossy/burst3/allPause/bft4": 12,
+  "15s/4.2Mbit/retries/crash/bft7": 12,
+  "30s/fast/1.5MB/crash/bft4": 12,
+  "5ms/lossy/1.5MB/none/bft4": 12,
+  "3s/fast/burst3/crash/cft3": 36,
+  "15s-some/lossy/1.5MB/twoPause/cft3": 12,
+  "5ms/4.2Mbit/burst30/crash/cft3": 12,
+  "30s-some/lossy/retries/allPause/bft7": 12,
+  "30s-some/10Mbit/125kB/crash/bft4": 12,
+  "30s/lossy/burst3/twoPause/bft7": 24,
+};
 
 export function nameOf({ disks, links, load, event, cluster }: Cell): string {
   return [disks, links, load, event, cluster].join("/");
 }
 
 export function listSeeds(cell: Cell): number[] {
-  return Array.from({ length: NOISY_CELLS.has(nameOf(cell)) ? 12 : 3 }, (_, at) => at + 1);
+  return Array.from({ length: NOISY_CELLS[nameOf(cell)] ?? 3 }, (_, at) => at + 1);
 }
 
 export function computeInstanceS({ disks, links }: Cell): number {
