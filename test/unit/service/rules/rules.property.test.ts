@@ -66,6 +66,7 @@ class Script {
   readonly #cluster: Shared;
   readonly #random: Random;
   readonly #ends = new Map<string, number>();
+  readonly #removed = new Set<string>();
   #step = 0;
 
   constructor(cluster: Shared, random: Random) {
@@ -152,14 +153,19 @@ class Script {
       const ofAdministrator = roll < 0.12;
       const key = ofAdministrator ? latin1(administratorOf(party)) : id(label);
       const name = random.pick(ofAdministrator ? [party, party, "erin"] : [party, `${party}/x`, "erin", ""]);
+      const request = this.#signedNow("name", encodeNaming({ key: bytesOf(key), name }));
+      // A revoked client stays listed if it is a founding one, or its party has revoked it.
+      const isListed = model.grants.has(key) || model.final.has(key) || (!ofAdministrator && !APPS.includes(label));
+      if (isListed && this.#isGone(name)) return { request, expected: "REFUSED" };
       if (name === "") model.names.delete(key);
       else model.names.set(key, name);
-      return { request: this.#signedNow("name", encodeNaming({ key: bytesOf(key), name })), expected: "ok" };
+      return { request, expected: "ok" };
     }
     if (roll < 0.48) {
       const party = random.pick(PARTIES);
       const clients = [...model.grants.keys()].filter((client) => model.names.get(client)?.split("/")[0] === party);
       for (const client of clients) this.#revoke(client);
+      this.#removed.add(party);
       return {
         request: this.#signedNow("revoke", encodePartyRevocation({ party, except: null })),
         expected: "ok",
@@ -170,9 +176,15 @@ class Script {
       return { request: this.#signedNow("revoke", encodeRevocation(id(label))), expected };
     }
     const grant = grantOf(label, only(...random.pick(RIGHTS)));
-    const isFinal = model.final.has(id(label));
-    if (!isFinal) model.grants.set(id(label), grant);
-    return { request: this.#signedNow("grant", encodeGrant(grant)), expected: isFinal ? "REFUSED" : "ok" };
+    const isRefused = model.final.has(id(label)) || this.#isGone(model.names.get(id(label)));
+    if (!isRefused) model.grants.set(id(label), grant);
+    return { request: this.#signedNow("grant", encodeGrant(grant)), expected: isRefused ? "REFUSED" : "ok" };
+  }
+
+  /** A removed party gets no client while it has no seat (protocol section 11, "Removing a party"). */
+  #isGone(name = ""): boolean {
+    const [party = ""] = name.split("/");
+    return this.#removed.has(party) && !this.model.parties.includes(party);
   }
 
   #revoke(client: string): string {
