@@ -13,7 +13,7 @@ import { connectGovernance, type Governance, type Identity, newIdentity } from "
 import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, LEVEL_SUPPORTED_MIN } from "../../../protocol/base/levels.ts";
 import { parseJoinFile } from "../../../protocol/config/member-file.ts";
 import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -27,7 +27,7 @@ import { SOAK } from "../../support/soak.ts";
 
 if (SOAK)
   test("administrators on separate connections upgrade the cluster, grant rights and change membership by proposals", async () => {
-    const cluster = await TestCluster.start({ clients: "listed", level: 0 });
+    const cluster = await TestCluster.start({ clients: "listed", level: LEVEL_SUPPORTED_MIN });
     const viewFile = join(cluster.folder, "views");
     const connected = async (identity: string | Identity): Promise<Governance> => {
       const governance = await connectGovernance({
@@ -78,7 +78,6 @@ if (SOAK)
     const { folder } = await prepared(cluster, 4);
     const { member } = parseJoinFile(readFileSync(join(folder, "join.json"), "utf8"), "join.json");
     const add = { type: "add", member, name: "erin" } as const;
-    await expect(alice.propose(add)).rejects.toMatchObject({ detail: { reason: "OLD_CLIENTS" } });
     const joining = await alice.propose(add);
     const confirm = (): never => {
       throw new Error("no");
