@@ -69,8 +69,13 @@ test.each(SPLITS.slice(0, SOAK ? undefined : 1))(
     expect(cluster.ids.filter((id) => roots[id] !== roots[0])).toEqual(wrong);
     const dump = (id: number, name: string): string => readFileSync(join(cluster.home(id), name), "utf8");
     expect(dump(wrong[0] ?? 0, "side.jsonl")).toContain("fork-b");
-    expect(await shell(cluster.home(0), replay)).toMatchObject({ code: 0 });
-    expect(dump(0, "replayed.jsonl")).toContain("fork-a");
+    const replayed = await shell(cluster.home(0), replay);
+    if (options.mode === "cft") {
+      expect(replayed).toMatchObject({ code: 4, stderr: expect.stringContaining("the log has no signatures") });
+    } else {
+      expect(replayed).toMatchObject({ code: 0 });
+      expect(dump(0, "replayed.jsonl")).toContain("fork-a");
+    }
     for (const id of wrong) expect(await shell(cluster.home(id), moveState)).toMatchObject({ code: 0 });
     await cluster.launchAll();
     await eventually(async () => {
