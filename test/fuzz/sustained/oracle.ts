@@ -17,6 +17,9 @@ import { type Plan, Target } from "./target.ts";
 
 const WINDOW_SAMPLES = 2;
 const SAMPLE_PAUSE_MS = 400;
+/** The heap of an open watch besides its keys, and the growth that growth.ts allows any load. */
+const WATCH_BYTES = 1_536;
+const FEW_WATCHES_BYTES = 32 * 1024 * 1024;
 
 export interface SustainedOptions {
   /** No seed begins after this time. With 0, only the first one runs. */
@@ -116,8 +119,16 @@ async function sustain(
   }
 }
 
-function addedBy({ subject, reusesNumbers }: Load): "watches" | "changes" | undefined {
-  if (subject === "watches") return reusesNumbers ? undefined : "watches";
+/** A load that replaces its watches must first open them, which takes heap by right. */
+function opensFew({ reusesNumbers, sessions, window, message }: Load): boolean {
+  const first = message(0);
+  const bytes = WATCH_BYTES + (first.kind === "sealed" ? 0 : (first.commands[0]?.length ?? 0));
+  return reusesNumbers && sessions * window * bytes <= FEW_WATCHES_BYTES;
+}
+
+function addedBy(load: Load): "watches" | "changes" | undefined {
+  const { subject } = load;
+  if (subject === "watches") return opensFew(load) ? undefined : "watches";
   return subject === "puts" || subject === "overwrites" ? "changes" : undefined;
 }
 
