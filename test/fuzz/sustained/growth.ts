@@ -16,7 +16,7 @@ const STEP: Sample = { heap: MIB / 2, buffers: 8 * MIB };
 /**
  * Bounded structures may take this much: in the heap the reserve that a replica leaves them, outside it their limits.
  */
-const ALLOWED: Sample = { heap: 32 * MIB, buffers: 512 * MIB };
+export const ALLOWED: Sample = { heap: 32 * MIB, buffers: 512 * MIB };
 /** Unwritten changes and the requests behind them may take half of the heap, as far as that is free below its halt. */
 const WRITES_ALLOWED = { heap: 96 * MIB, below: 160 * MIB };
 /** The first window includes the time in which the queues fill. */

@@ -8,18 +8,18 @@ import type { Kv } from "../../../client/index.ts";
 import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
+import { heapBytesOf } from "../../../server/requests/watches/watch-limit.ts";
 import { seeded } from "../../simulation/random.ts";
 import { keyOf } from "./drafts.ts";
-import { describeGrowth, judgeGrowth, lowest, type Sample } from "./growth.ts";
+import { ALLOWED, describeGrowth, judgeGrowth, lowest, type Sample } from "./growth.ts";
 import { describeLoad, drawLoad, type Load, SUBJECTS } from "./loads.ts";
 import { keepUp } from "./senders.ts";
 import { type Plan, Target } from "./target.ts";
 
 const WINDOW_SAMPLES = 2;
 const SAMPLE_PAUSE_MS = 400;
-/** The heap of an open watch besides its keys, and the growth that growth.ts allows any load. */
-const WATCH_BYTES = 1_536;
-const FEW_WATCHES_BYTES = 32 * 1024 * 1024;
+/** The heap of an open watch besides its keys. */
+const WATCH_BYTES = heapBytesOf({ ranges: [{ from: "", to: null }] });
 
 export interface SustainedOptions {
   /** No seed begins after this time. With 0, only the first one runs. */
@@ -123,7 +123,7 @@ async function sustain(
 function opensFew({ reusesNumbers, sessions, window, message }: Load): boolean {
   const first = message(0);
   const bytes = WATCH_BYTES + (first.kind === "sealed" ? 0 : (first.commands[0]?.length ?? 0));
-  return reusesNumbers && sessions * window * bytes <= FEW_WATCHES_BYTES;
+  return reusesNumbers && sessions * window * bytes <= ALLOWED.heap;
 }
 
 function addedBy(load: Load): "watches" | "changes" | undefined {
