@@ -1,6 +1,6 @@
 /**
- * Refuses the settings that a shell, Docker or python-dotenv would execute or misread in a `.env` file. Loading a file
- * that passes runs nothing. What a program later does with a variable is up to that program.
+ * Refuses the settings that a shell, Docker or python-dotenv would execute or misread in a `.env` file. A file without
+ * quotes is not safe for a shell, and no list of names covers what a program later does with a variable.
  */
 import { concat, utf8 } from "../../protocol/base/bytes.ts";
 import type { Setting } from "../../protocol/config/deployed-settings.ts";
