@@ -1,20 +1,6 @@
-/** Writes receipt files. The write is atomic, and replaces only an earlier receipt, of which a copy stays. */
-import {
-  accessSync,
-  closeSync,
-  constants,
-  copyFileSync,
-  existsSync,
-  openSync,
-  readSync,
-  realpathSync,
-  rmdirSync,
-  statSync,
-} from "node:fs";
-import { writeFile } from "node:fs/promises";
+/** The file for a receipt. It must be new, empty, an earlier receipt, or a pipe or device. */
+import { accessSync, closeSync, constants, openSync, readSync, realpathSync, rmdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { replaceFile } from "../../platform/replace-file.ts";
-import { syncPath } from "../../platform/sync.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { RECEIPT_FIRST_LINE } from "../../protocol/proofs/receipt.ts";
 import { isStdout } from "../input/piped-files.ts";
@@ -64,40 +50,6 @@ function isReceipt(path: string): boolean {
   return start.toString("latin1") === RECEIPT_FIRST_LINE;
 }
 
-/** Copies the receipt that is about to be replaced, and returns the copy's path. @throws CommandExit (usage) */
-export async function keepEarlier({ path }: ReceiptFile): Promise<string | null> {
-  if (path === null || !statSync(path, { throwIfNoEntry: false })?.size) return null;
-  for (let number = 1; ; number++) {
-    const copy = `${path}.${number}`;
-    try {
-      copyFileSync(path, copy, constants.COPYFILE_EXCL);
-      await syncPath(copy);
-      return copy;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw unwritable(copy, error);
-    }
-  }
-}
-
-/** Syncs the file, because a lost receipt cannot be reissued after compaction. @throws CommandExit (usage) */
-export async function saveText({ name, path }: ReceiptFile, text: string): Promise<void> {
-  try {
-    if (path === null) return await writeFile(name, text, { flag: "a" });
-    replaceFile(path, text);
-    await syncPath(dirname(path));
-  } catch (error) {
-    throw unwritable(name, error);
-  }
-}
-
-/** A new file next to the receipt, or else in the current directory. Earlier evidence is never replaced. */
-export function evidenceFileOf(receipt: ReceiptFile | null): ReceiptFile {
-  const base = receipt?.path ? receipt.name : "receipt";
-  let name = `${base}.evidence`;
-  for (let number = 2; existsSync(name); number++) name = `${base}.${number}.evidence`;
-  return { name, path: resolve(name) };
-}
-
-function unwritable(name: string, cause: unknown): CommandExit {
+export function unwritable(name: string, cause: unknown): CommandExit {
   return usageError(`cannot write ${name} ${systemCause(cause)}`);
 }

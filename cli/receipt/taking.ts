@@ -10,7 +10,8 @@ import { type BytesKv, withKv } from "../cluster/session.ts";
 import type { Globals } from "../input/globals.ts";
 import { CommandExit, EXIT, endingOf } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
-import { evidenceFileOf, keepEarlier, type ReceiptFile, receiptFileAt, saveText } from "./receipt-file.ts";
+import { type ReceiptFile, receiptFileAt } from "./receipt-file.ts";
+import { saveEvidence, saveReceipt } from "./saving.ts";
 import { type Done, subjectOf } from "./subjects.ts";
 
 export { receiptFileAt };
@@ -29,18 +30,16 @@ export async function take(kv: BytesKv, io: Io, asked: ReceiptOptions, file: Rec
 }
 
 async function saved(io: Io, receipt: Receipt, file: ReceiptFile | null): Promise<Taken> {
-  const earlier = file && (await keepEarlier(file));
-  if (earlier) writeErr(io, `kv: the earlier receipt is kept as ${earlier}\n`);
-  if (file) await saveText(file, receipt.text);
+  const kept = file ? await saveReceipt(file, receipt.text) : [];
+  for (const earlier of kept) writeErr(io, `kv: the earlier receipt is kept as ${earlier}\n`);
   if (!receipt.evidence) return { receipt, evidence: null };
   const { replicas, text } = receipt.evidence;
   const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;
   const found = `kv: the receipt is valid, but ${who} signed a conflicting statement`;
-  const evidence = evidenceFileOf(file);
   try {
-    await saveText(evidence, text);
-    writeErr(io, `${found}; ${evidence.name} contains the evidence (see kv verify), so send it to an administrator\n`);
-    return { receipt, evidence: evidence.name };
+    const evidence = await saveEvidence(file, text);
+    writeErr(io, `${found}; ${evidence} contains the evidence (see kv verify), so send it to an administrator\n`);
+    return { receipt, evidence };
   } catch (error) {
     writeErr(io, `${found}; the evidence is lost: ${causeOf(error)}\n`);
     return { receipt, evidence: null };

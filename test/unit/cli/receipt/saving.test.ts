@@ -1,0 +1,33 @@
+/** Receipts and evidence that several commands save under one name. */
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { receiptFileAt } from "../../../../cli/receipt/receipt-file.ts";
+import { saveEvidence, saveReceipt } from "../../../../cli/receipt/saving.ts";
+import { folderPerTest } from "../streams.ts";
+
+const folder = folderPerTest();
+const TEXTS = ["a", "b", "c", "d", "e", "f"];
+const contents = () => readdirSync(folder.path).map((name) => readFileSync(folder.in(name), "utf8"));
+
+test.for([false, true])("receipts that are saved at once all stay (the file exists empty: %s)", async (exists) => {
+  if (exists) writeFileSync(folder.in("r"), "");
+  const file = receiptFileAt(folder.in("r"));
+  const kept = (await Promise.all(TEXTS.map((text) => saveReceipt(file, text)))).flat();
+  expect([file.name, ...kept].map((path) => readFileSync(path, "utf8")).sort()).toEqual(TEXTS);
+  expect(contents().sort()).toEqual(TEXTS);
+});
+
+test("evidence that is saved at once gets a file each", async () => {
+  const file = receiptFileAt(folder.in("r"));
+  const names = await Promise.all(TEXTS.map((text) => saveEvidence(file, text)));
+  expect(names.map((name) => readFileSync(name, "utf8"))).toEqual(TEXTS);
+  expect(contents().sort()).toEqual(TEXTS);
+});
+
+test("a private file stays private, and so does the receipt that it held", async () => {
+  writeFileSync(folder.in("r"), "", { mode: 0o600 });
+  const file = receiptFileAt(folder.in("r"));
+  expect(await saveReceipt(file, "a")).toEqual([]);
+  expect(await saveReceipt(file, "b")).toEqual([`${file.path}.1`]);
+  expect(["r", "r.1"].map((name) => statSync(folder.in(name)).mode & 0o777)).toEqual([0o600, 0o600]);
+});
