@@ -74,17 +74,8 @@ if (SOAK)
 
       // A file size limit truncates a write, as a full disk does.
       await write("x".repeat(900_000));
-      const once = [
-        process.execPath,
-        KV,
-        "--cluster",
-        cluster.clusterPath,
-        "audit",
-        "follow",
-        archive,
-        "--once",
-        ...WAIT,
-      ];
+      const program = [process.execPath, KV, "--cluster", cluster.clusterPath];
+      const once = [...program, "audit", "follow", archive, "--once", ...WAIT];
       const full = spawnSync("bash", ["-c", 'trap "" XFSZ; ulimit -f 2500; exec "$@"', "bash", ...once], {
         encoding: "utf8",
       });
@@ -105,7 +96,7 @@ if (SOAK)
       expect(await kv("audit", "check", archive, file("changes.receipt"), file("keys.receipt"))).toMatchObject([
         { whole: true, view: 1, receipts: [{ verdict: "true" }, { verdict: "true" }] },
       ]);
-      const log = [process.execPath, KV, "audit", "log", archive, "-o", "json", "--prefix", "key/"];
+      const log = [...program, "audit", "log", archive, "-o", "json", "--prefix", "key/"];
       const cut = spawnSync("bash", ["-c", 'set -o pipefail; "$@" | head -c 8', "bash", ...log], { encoding: "utf8" });
       expect(cut).toMatchObject({ status: 0, stdout: '{"type":', stderr: "" });
       expect(readdirSync(archive).sort()).toEqual([".lock", "00000001.qlog"]);
