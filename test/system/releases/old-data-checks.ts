@@ -96,7 +96,7 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
   const saved = (name: string): string => readFileSync(file(name), "utf8").replaceAll("\\u00e9", "é");
   const isWhole = async (): Promise<void> => {
     // The releases did not print leases in a range.
-    expect((await printed(cluster, "range", ...stamps)).replaceAll(/"lease":"\w{16}",?/g, "")).toBe(
+    expect((await printed(cluster, "range", ...stamps)).replaceAll(/,"lease":"\w{16}"/g, "")).toBe(
       saved("entries.jsonl"),
     );
     if (release === RELEASE.v0_1_0_level0) return;
