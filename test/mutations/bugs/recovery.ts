@@ -266,7 +266,7 @@ export const BUGS: readonly Mutation[] = [
     name: "certificate-decides-itself",
     breaks: "safety",
     rule: "4.7: a certificate proves what lies below it, which is no height that anybody has reached",
-    foundBy: "test/unit/recovery/one-apart.test.ts",
+    foundBy: "test/unit/recovery/state-transfer.test.ts",
     file: "server/recovery/offers.ts",
     find: "(this.newest?.instance ?? 1) - 1",
     replace: "(this.newest?.instance ?? 1)",
