@@ -192,7 +192,7 @@ test.skipIf(isSkipped)(
     await erin.sh(`cp q/join.json ${alice.folder}`);
     const joining = await podOf("quorate-0", "erin");
     await expect.poll(() => joining.container?.program.stdout).toContain("ready replica=4");
-    await kv(`view add join.json ${signed}`);
+    await kv(`view add join.json --name erin ${signed}`);
     await erin.sh(ROLLOUT);
 
     const home = join(joining.volumes.get("data") ?? "", "replica");
