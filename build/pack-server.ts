@@ -36,7 +36,7 @@ function refuse(why: string): never {
 
 function readArguments(): { system: string; uwsFolder: string | null } {
   try {
-    // The last release documents --without-uws, which is now the default.
+    // 0.8.0 documents --without-uws, which is now the default.
     const options = { uws: { type: "string" }, "without-uws": { type: "boolean" } } as const;
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
     const [system = `${process.platform}-${process.arch}`, ...more] = positionals;

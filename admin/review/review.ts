@@ -391,7 +391,7 @@ function invitationRefusals(proposal: Proposal): Finding[] {
 }
 
 /**
- * The review knows the effects of the last release's level and later ones. An upgrade may need a higher quota first.
+ * The review knows the effects of level 11 and later ones. An upgrade may need a higher quota first.
  */
 function levelRefusals({ steps }: Proposal, level: number | null): Finding[] {
   const setsQuota = (step: Step): boolean =>

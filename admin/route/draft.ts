@@ -46,7 +46,7 @@ export function proposalOf(
   { nowMs, highest }: { readonly nowMs: number; readonly highest: number },
   { note = "", validMs = PROPOSAL_VALID_MS }: Pick<ProposeOptions, "note" | "validMs">,
 ): Proposal {
-  // Approvers with the last release refuse a join without this flag.
+  // Approvers with 0.8.0 refuse a join without this flag.
   const dropsOldClients = reconfigurationsIn(steps).some(({ change }) => awaitsReady(change));
   const number = nextNumber(Math.floor(nowMs), highest);
   const proposal = { number, notAfterMs: Math.floor(nowMs) + Math.floor(validMs), note, dropsOldClients, steps };

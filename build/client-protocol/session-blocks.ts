@@ -21,7 +21,7 @@ const SIGNAL_MEANINGS: Readonly<Record<SignalName, readonly [answer: string, mea
   PING: ["PONG", "tests the connection"],
   BLIND_PING: ["PONG", "the same, from a client that cannot see a frame until all of it has arrived"],
   ASK_ADDRESSES: ["ADDRESSES", "asks for the [address list](#addresses)"],
-  CAN_LARGE_VALUES: ["none", "the client reads values of the full size; only replicas of the last release need it"],
+  CAN_LARGE_VALUES: ["none", "the client reads values of the full size; only replicas of the previous release need it"],
   CAN_LARGE_ANSWERS: [
     "none",
     `the client reads watch reports with more than ${WATCH_CHANGES_MAX.toLocaleString("en")} changes; likewise`,
