@@ -1,26 +1,32 @@
 /**
- * Saves receipts and evidence, which cannot be signed again after compaction. So they are synced, and no step
- * overwrites one, even if several commands name the same file at once.
+ * Saves receipts and evidence, which cannot be signed again after compaction. So they are synced, and commands that
+ * name the same file take turns. The file is replaced atomically, so it always exists and keeps its mode.
  */
-import { existsSync, statSync } from "node:fs";
-import { link, rename, rm, writeFile } from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
+import { hash } from "node:crypto";
+import { constants, copyFileSync, existsSync, lstatSync, mkdirSync, rmSync, statSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { replaceFile } from "../../platform/replace-file.ts";
 import { syncPath } from "../../platform/sync.ts";
-import { inScratchFolder } from "../local/scratch-folder.ts";
 import { type ReceiptFile, unwritable } from "./receipt-file.ts";
 
-/** Returns the paths to which earlier receipts have moved. @throws CommandExit (usage) */
-export async function saveReceipt({ name, path }: ReceiptFile, text: string): Promise<string[]> {
-  const kept: string[] = [];
+/** A turn takes milliseconds, so a lock of this age was left by a command that was killed. */
+const ABANDONED_MS = 30_000;
+const RETRY_MS = 5;
+
+/** Returns the path of the earlier receipt's copy. @throws CommandExit (usage) */
+export async function saveReceipt({ name, path }: ReceiptFile, text: string): Promise<string | null> {
   try {
-    if (path === null) await writeFile(name, text, { flag: "a" });
-    else {
-      await withStaged(path, text, async (staged) => {
-        // Each further round follows another command's receipt.
-        while (!(await placed(staged, path))) kept.push(...(await movedAside(path)));
-      });
+    if (path === null) {
+      await writeFile(name, text, { flag: "a" });
+      return null;
     }
-    return kept;
+    return await inTurn(path, async () => {
+      const copy = await keepEarlier(path);
+      replaceFile(path, text);
+      return copy;
+    });
   } catch (error) {
     throw unwritable(name, error);
   }
@@ -31,8 +37,9 @@ export async function saveEvidence(receipt: ReceiptFile | null, text: string): P
   const base = receipt?.path ? receipt.name : "receipt";
   let name = `${base}.evidence`;
   try {
-    await withStaged(resolve(name), text, async (staged) => {
-      for (let number = 2; !(await placed(staged, name)); number++) name = `${base}.${number}.evidence`;
+    await inTurn(resolve(name), () => {
+      for (let number = 2; existsSync(name); number++) name = `${base}.${number}.evidence`;
+      replaceFile(name, text);
     });
     return name;
   } catch (error) {
@@ -40,54 +47,44 @@ export async function saveEvidence(receipt: ReceiptFile | null, text: string): P
   }
 }
 
-/** The text is on disk before it gets a name, and has the mode of the file at `path`. */
-async function withStaged(path: string, text: string, place: (staged: string) => Promise<void>): Promise<void> {
-  const mode = statSync(path, { throwIfNoEntry: false })?.mode;
-  await inScratchFolder(dirname(path), async (folder) => {
-    const staged = join(folder, "text");
-    await writeFile(staged, text, { mode, flush: true });
-    await place(staged);
-  });
-  await syncPath(dirname(path));
+/** Hidden, and unlike any name that a user's own lock may have. */
+export function lockOf(path: string): string {
+  return join(dirname(path), `.quorate-lock-${hash("sha256", basename(path)).slice(0, 12)}`);
 }
 
-/** False if the name is taken. Unlike a rename, a link checks that in the same step. */
-async function placed(staged: string, path: string): Promise<boolean> {
-  try {
-    await link(staged, path);
-  } catch (error) {
-    if (hasCode(error, "EEXIST") || existsSync(path)) return false;
-    // FAT and some network file systems have no links.
-    await rename(staged, path);
-  }
-  return true;
-}
-
-/** Frees `path`, and returns where its content is now, if it had any. */
-async function movedAside(path: string): Promise<string[]> {
+async function keepEarlier(path: string): Promise<string | null> {
+  if (!statSync(path, { throwIfNoEntry: false })?.size) return null;
   let number = 1;
-  while (!(await succeeds(writeFile(`${path}.${number}`, "", { flag: "wx" }), "EEXIST"))) number++;
-  const aside = `${path}.${number}`;
-  const isEmpty = (): boolean => !statSync(aside, { throwIfNoEntry: false })?.size;
+  while (!creates(() => copyFileSync(path, `${path}.${number}`, constants.COPYFILE_EXCL))) number++;
+  await syncPath(`${path}.${number}`);
+  return `${path}.${number}`;
+}
+
+/** Runs `save` while no other command saves to `path`, and then syncs the folder. */
+async function inTurn<T>(path: string, save: () => T | Promise<T>): Promise<T> {
+  const lock = lockOf(path);
+  const unlock = (): void => rmSync(lock, { recursive: true, force: true });
+  while (!creates(() => mkdirSync(lock))) {
+    const held = lstatSync(lock, { throwIfNoEntry: false });
+    if (held && Math.abs(Date.now() - held.mtimeMs) > ABANDONED_MS) unlock();
+    else await setTimeout(RETRY_MS);
+  }
   try {
-    // Another command may have moved it first.
-    await succeeds(rename(path, aside), "ENOENT");
-    return isEmpty() ? [] : [aside];
+    const saved = await save();
+    await syncPath(dirname(path));
+    return saved;
   } finally {
-    if (isEmpty()) await rm(aside);
+    unlock();
   }
 }
 
-async function succeeds(step: Promise<void>, allowedCode: string): Promise<boolean> {
+/** False if the name is taken. */
+function creates(create: () => void): boolean {
   try {
-    await step;
+    create();
     return true;
   } catch (error) {
-    if (hasCode(error, allowedCode)) return false;
+    if ((error as NodeJS.ErrnoException).code === "EEXIST") return false;
     throw error;
   }
-}
-
-function hasCode(error: unknown, code: string): boolean {
-  return (error as NodeJS.ErrnoException).code === code;
 }

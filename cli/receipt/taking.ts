@@ -30,8 +30,8 @@ export async function take(kv: BytesKv, io: Io, asked: ReceiptOptions, file: Rec
 }
 
 async function saved(io: Io, receipt: Receipt, file: ReceiptFile | null): Promise<Taken> {
-  const kept = file ? await saveReceipt(file, receipt.text) : [];
-  for (const earlier of kept) writeErr(io, `kv: the earlier receipt is kept as ${earlier}\n`);
+  const earlier = file && (await saveReceipt(file, receipt.text));
+  if (earlier) writeErr(io, `kv: the earlier receipt is kept as ${earlier}\n`);
   if (!receipt.evidence) return { receipt, evidence: null };
   const { replicas, text } = receipt.evidence;
   const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;

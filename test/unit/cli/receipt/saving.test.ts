@@ -1,8 +1,8 @@
 /** Receipts and evidence that several commands save under one name. */
-import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { receiptFileAt } from "../../../../cli/receipt/receipt-file.ts";
-import { saveEvidence, saveReceipt } from "../../../../cli/receipt/saving.ts";
+import { lockOf, saveEvidence, saveReceipt } from "../../../../cli/receipt/saving.ts";
 import { folderPerTest } from "../streams.ts";
 
 const folder = folderPerTest();
@@ -12,7 +12,7 @@ const contents = () => readdirSync(folder.path).map((name) => readFileSync(folde
 test.for([false, true])("receipts that are saved at once all stay (the file exists empty: %s)", async (exists) => {
   if (exists) writeFileSync(folder.in("r"), "");
   const file = receiptFileAt(folder.in("r"));
-  const kept = (await Promise.all(TEXTS.map((text) => saveReceipt(file, text)))).flat();
+  const kept = (await Promise.all(TEXTS.map((text) => saveReceipt(file, text)))).filter((path) => path !== null);
   expect([file.name, ...kept].map((path) => readFileSync(path, "utf8")).sort()).toEqual(TEXTS);
   expect(contents().sort()).toEqual(TEXTS);
 });
@@ -27,7 +27,31 @@ test("evidence that is saved at once gets a file each", async () => {
 test("a private file stays private, and so does the receipt that it held", async () => {
   writeFileSync(folder.in("r"), "", { mode: 0o600 });
   const file = receiptFileAt(folder.in("r"));
-  expect(await saveReceipt(file, "a")).toEqual([]);
-  expect(await saveReceipt(file, "b")).toEqual([`${file.path}.1`]);
+  expect(await saveReceipt(file, "a")).toBeNull();
+  expect(await saveReceipt(file, "b")).toBe(`${file.path}.1`);
   expect(["r", "r.1"].map((name) => statSync(folder.in(name)).mode & 0o777)).toEqual([0o600, 0o600]);
+});
+
+test("a command that starts while others save always finds the file, and its mode", async () => {
+  writeFileSync(folder.in("r"), "", { mode: 0o600 });
+  const file = receiptFileAt(folder.in("r"));
+  const modes = new Set();
+  let isSaving = true;
+  const saving = Promise.all(TEXTS.map((text) => saveReceipt(file, text))).finally(() => {
+    isSaving = false;
+  });
+  while (isSaving) {
+    modes.add((statSync(file.name, { throwIfNoEntry: false })?.mode ?? 0) & 0o777);
+    await new Promise(setImmediate);
+  }
+  await saving;
+  expect([...modes]).toEqual([0o600]);
+});
+
+test("the lock of a command that was killed does not block the file", async () => {
+  const file = receiptFileAt(folder.in("r"));
+  mkdirSync(lockOf(file.name));
+  utimesSync(lockOf(file.name), 1, 1);
+  await saveReceipt(file, "a");
+  expect(contents()).toEqual(["a"]);
 });
