@@ -1,18 +1,19 @@
 /**
  * Saves receipts and evidence, which cannot be signed again after compaction. So they are synced, and commands that
- * name the same file take turns. The file is replaced atomically, so it always exists and keeps its mode.
+ * name the same file take turns. The file is replaced atomically, so it always exists, and a private one stays private.
  */
 import { hash } from "node:crypto";
-import { constants, copyFileSync, existsSync, lstatSync, mkdirSync, rmSync, statSync } from "node:fs";
+import { constants, copyFileSync, lstatSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { replaceFile } from "../../platform/replace-file.ts";
 import { syncPath } from "../../platform/sync.ts";
+import { CommandExit, usageError } from "../terminal/exit.ts";
 import { type ReceiptFile, unwritable } from "./receipt-file.ts";
 
-/** A turn takes milliseconds, so a lock of this age was left by a command that was killed. */
-const ABANDONED_MS = 30_000;
+/** A turn takes milliseconds. An older lock is never taken over, because its holder may only be suspended. */
+const TURN_MS_MAX = 30_000;
 const RETRY_MS = 5;
 
 /** Returns the path of the earlier receipt's copy. @throws CommandExit (usage) */
@@ -22,13 +23,23 @@ export async function saveReceipt({ name, path }: ReceiptFile, text: string): Pr
       await writeFile(name, text, { flag: "a" });
       return null;
     }
-    return await inTurn(path, async () => {
-      const copy = await keepEarlier(path);
+    const lock = lockOf(path);
+    if (!(await takes(lock))) {
+      const mode = statSync(path, { throwIfNoEntry: false })?.mode;
+      const aside = await createNumbered(path, (numbered) => writeFileSync(numbered, text, { flag: "wx", mode }));
+      throw usageError(`${name} is locked, so the receipt is in ${aside}; if no other kv is running, remove ${lock}`);
+    }
+    try {
+      const copy = (numbered: string): void => copyFileSync(path, numbered, constants.COPYFILE_EXCL);
+      const earlier = statSync(path, { throwIfNoEntry: false })?.size ? await createNumbered(path, copy) : null;
       replaceFile(path, text);
-      return copy;
-    });
+      await syncPath(dirname(path));
+      return earlier;
+    } finally {
+      rmSync(lock, { recursive: true, force: true });
+    }
   } catch (error) {
-    throw unwritable(name, error);
+    throw error instanceof CommandExit ? error : unwritable(name, error);
   }
 }
 
@@ -37,10 +48,9 @@ export async function saveEvidence(receipt: ReceiptFile | null, text: string): P
   const base = receipt?.path ? receipt.name : "receipt";
   let name = `${base}.evidence`;
   try {
-    await inTurn(resolve(name), () => {
-      for (let number = 2; existsSync(name); number++) name = `${base}.${number}.evidence`;
-      replaceFile(name, text);
-    });
+    const create = (): void => writeFileSync(name, text, { flag: "wx", flush: true });
+    for (let number = 2; !creates(create); number++) name = `${base}.${number}.evidence`;
+    await syncPath(dirname(name));
     return name;
   } catch (error) {
     throw unwritable(name, error);
@@ -52,30 +62,23 @@ export function lockOf(path: string): string {
   return join(dirname(path), `.quorate-lock-${hash("sha256", basename(path)).slice(0, 12)}`);
 }
 
-async function keepEarlier(path: string): Promise<string | null> {
-  if (!statSync(path, { throwIfNoEntry: false })?.size) return null;
-  let number = 1;
-  while (!creates(() => copyFileSync(path, `${path}.${number}`, constants.COPYFILE_EXCL))) number++;
-  await syncPath(`${path}.${number}`);
-  return `${path}.${number}`;
-}
-
-/** Runs `save` while no other command saves to `path`, and then syncs the folder. */
-async function inTurn<T>(path: string, save: () => T | Promise<T>): Promise<T> {
-  const lock = lockOf(path);
-  const unlock = (): void => rmSync(lock, { recursive: true, force: true });
+/** False if another command has held the lock for too long. */
+async function takes(lock: string): Promise<boolean> {
   while (!creates(() => mkdirSync(lock))) {
     const held = lstatSync(lock, { throwIfNoEntry: false });
-    if (held && Math.abs(Date.now() - held.mtimeMs) > ABANDONED_MS) unlock();
-    else await setTimeout(RETRY_MS);
+    if (held && Math.abs(Date.now() - held.mtimeMs) > TURN_MS_MAX) return false;
+    await setTimeout(RETRY_MS);
   }
-  try {
-    const saved = await save();
-    await syncPath(dirname(path));
-    return saved;
-  } finally {
-    unlock();
-  }
+  return true;
+}
+
+/** Creates the first free one of `path.1`, `path.2` and so on, and returns it. */
+async function createNumbered(path: string, create: (numbered: string) => void): Promise<string> {
+  let number = 1;
+  while (!creates(() => create(`${path}.${number}`))) number++;
+  await syncPath(`${path}.${number}`);
+  await syncPath(dirname(path));
+  return `${path}.${number}`;
 }
 
 /** False if the name is taken. */

@@ -48,10 +48,13 @@ test("a command that starts while others save always finds the file, and its mod
   expect([...modes]).toEqual([0o600]);
 });
 
-test("the lock of a command that was killed does not block the file", async () => {
+test("an old lock is named and not taken over, and the receipt is saved beside the file", async () => {
+  writeFileSync(folder.in("r"), "", { mode: 0o600 });
   const file = receiptFileAt(folder.in("r"));
-  mkdirSync(lockOf(file.name));
-  utimesSync(lockOf(file.name), 1, 1);
-  await saveReceipt(file, "a");
-  expect(contents()).toEqual(["a"]);
+  const lock = lockOf(file.name);
+  mkdirSync(lock);
+  utimesSync(lock, 1, 1);
+  await expect(saveReceipt(file, "a")).rejects.toThrow(/the receipt is in \S+r\.1; .* remove \S+\.quorate-lock-/);
+  expect(["r", "r.1"].map((name) => readFileSync(folder.in(name), "utf8"))).toEqual(["", "a"]);
+  expect([statSync(folder.in("r.1")).mode & 0o777, statSync(lock).isDirectory()]).toEqual([0o600, true]);
 });
