@@ -6,7 +6,7 @@
  * 1. A request that begins is never cut short by this bound, so it gets the same results as in a batch of its own.
  * 2. The first request of a batch is never deferred.
  * 3. One account alone cannot get another's request deferred, whatever its requests cost.
- * 4. Only what all replicas count alike defers a request. Accesses to the state do not, because a service may cache.
+ * 4. Only what all replicas count alike defers a request (found-work.ts).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -21,6 +21,7 @@ import {
 import { countCommands, uncountedCommands } from "../../protocol/ordering/command-count.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { Answer } from "./clients/client-records.ts";
+import type { FoundWork } from "./found-work.ts";
 
 /** The account of all statements, since any key can send one. */
 const STATEMENTS = "" as Digest;
@@ -33,15 +34,11 @@ interface Used {
   localWork: number;
 }
 
-/** The work of a request that only its execution shows. */
-export interface FoundWork {
-  readonly work: number;
-  readonly localWork: number;
-}
-
 /** Create one for each batch. */
 export class BatchWork {
   readonly #applies: boolean;
+  readonly #accountMax: number;
+  readonly #batchMax: number;
   readonly #accountOf: (client: Digest) => Digest;
   readonly #used = new Map<Digest, Used>();
   /** The work of all accounts, and of the one with the most. Neither includes statements. */
@@ -49,7 +46,9 @@ export class BatchWork {
   #most = 0;
   #hasDeferred = false;
 
-  constructor(level: number, accountOf: (client: Digest) => Digest) {
+  constructor(level: number, accountOf: (client: Digest) => Digest, accountMax = ACCOUNT_WORK_MAX) {
+    this.#accountMax = accountMax;
+    this.#batchMax = (accountMax / ACCOUNT_WORK_MAX) * BATCH_WORK_MAX;
     this.#applies = level >= SINCE.batchBounds;
     this.#accountOf = accountOf;
   }
@@ -63,8 +62,8 @@ export class BatchWork {
     const full = new Map<Digest, number>();
     for (const [account, used] of this.#used) {
       const work = used.work + used.localWork;
-      if (work < ACCOUNT_WORK_MAX) continue;
-      full.set(account, (used.cost * PROPOSED_WORK_SHARE * ACCOUNT_WORK_MAX) / work);
+      if (work < this.#accountMax) continue;
+      full.set(account, (used.cost * PROPOSED_WORK_SHARE * this.#accountMax) / work);
     }
     return full.size > 0 || this.#hasDeferred ? full : null;
   }
@@ -81,8 +80,8 @@ export class BatchWork {
    */
   defers({ kind }: Request, account: Digest): boolean {
     if (kind === "resolve") return false;
-    const isBatchFull = account !== STATEMENTS && this.#total - this.#most >= BATCH_WORK_MAX;
-    const defers = isBatchFull || (this.#used.get(account)?.work ?? 0) >= ACCOUNT_WORK_MAX;
+    const isBatchFull = account !== STATEMENTS && this.#total - this.#most >= this.#batchMax;
+    const defers = isBatchFull || (this.#used.get(account)?.work ?? 0) >= this.#accountMax;
     this.#hasDeferred ||= defers;
     return defers;
   }

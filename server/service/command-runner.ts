@@ -6,7 +6,6 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import {
-  BATCH_WORK_MAX,
   BYTES_PER_COST,
   COMMAND_COST,
   FRAME_BYTES_MAX,
@@ -16,12 +15,13 @@ import { countCommands, uncountedCommands } from "../../protocol/ordering/comman
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
 import { DATED_READ, type Request } from "../../protocol/ordering/request.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
-import type { FoundWork } from "./batch-work.ts";
+import type { JointService } from "./administration/joint-writes.ts";
 import type { Charges } from "./charges.ts";
 import type { Resource, Service } from "./contract.ts";
+import { type FoundWork, WorkFinder } from "./found-work.ts";
 import { type Grants, mayDoAll, missingRight, permits } from "./rights/grants.ts";
 import type { ReplicatedState } from "./state.ts";
-import type { ChangedBy } from "./store-extension.ts";
+import type { ChangedBy, CommandCounter } from "./store-extension.ts";
 
 /**
  * An unordered request that reaches this cost before its last command must be ordered, so that it cannot block the
@@ -47,12 +47,6 @@ const FORBIDDEN_BYTES_PER_MS = 20;
 /** Log bytes per request, excluding its commands. */
 const REQUEST_OVERHEAD_BYTES = 128;
 
-/**
- * The work of one unit of a service's own cost. A service counts `RESULTS_PACE` units in a millisecond, so an account's
- * bound is about 80 ms.
- */
-const WORK_PER_SERVICE_COST = 4;
-
 /** All commands of a batch share one object, so a service must not keep it. */
 export interface Context {
   readonly instance: number;
@@ -66,6 +60,7 @@ export interface Context {
 
 interface Parts {
   readonly service: Service;
+  readonly counter: CommandCounter | undefined;
   readonly state: ReplicatedState;
   readonly charges: Charges;
   readonly level: () => number;
@@ -81,20 +76,16 @@ export class CommandRunner {
   readonly #record: Parts["record"];
   readonly #grants: Parts["grants"];
   #queryCost = 0;
-  readonly #found = { work: 0, localWork: 0 };
-  /** The cost that the service has reported since `takeWork`, and what its accesses to the state add. */
-  #reportedCost = 0;
-  #accessCost = 0;
-  /** `RequestBounds.work` at the last `takeWork`. */
-  #takenWork = 0;
+  readonly #finder: WorkFinder;
 
-  constructor({ service, state, charges, level, record, grants }: Parts) {
+  constructor({ service, counter, state, charges, level, record, grants }: Parts) {
     this.#record = record;
     this.#grants = grants;
     this.#service = service;
     this.#state = state;
     this.#charges = charges;
     this.#level = level;
+    this.#finder = new WorkFinder(service, counter, level);
   }
 
   get queryCost(): number {
@@ -103,21 +94,17 @@ export class CommandRunner {
 
   /** Call after the service's `beginBatch`. */
   beginBatch(): void {
-    this.#reportedCost = this.#accessCost = 0;
-    this.#takenWork = this.#service.requestBounds?.work() ?? 0;
+    this.#finder.beginBatch();
+  }
+
+  /** The service for a joint write, which has no request. */
+  get jointService(): JointService {
+    return { history: this.#service.history, execute: (command, context) => this.#finder.execute(command, context) };
   }
 
   /** The work since the last call, which includes joint writes. The result is valid until the next call. */
   takeWork(): FoundWork {
-    const found = this.#found;
-    const work = this.#service.requestBounds?.work() ?? null;
-    // A subclass of the store may report the cost of its own commands.
-    found.work =
-      work === null ? WORK_PER_SERVICE_COST * this.#reportedCost : Math.max(work - this.#takenWork, this.#reportedCost);
-    found.localWork = work === null ? WORK_PER_SERVICE_COST * this.#accessCost : 0;
-    this.#takenWork = work ?? 0;
-    this.#reportedCost = this.#accessCost = 0;
-    return found;
+    return this.#finder.take();
   }
 
   /** See `Executor.query`. `instance` is the last executed one. */
@@ -193,9 +180,9 @@ export class CommandRunner {
       context.replyBytesLeft = replyBytesLeft(roomBytes - left, results.length - done);
       this.#state.accessCost = 0;
       const forbidden = this.#refusalFor(rights, command, context.replyFull ? null : request.client);
-      const result = forbidden ?? this.#service.execute(command, context);
+      const result = forbidden ?? this.#finder.execute(command, context);
       if (forbidden) forbiddenBytes += command.length;
-      else cost += this.#costOfLast(meters ? this.#unpaidAccess(command, result) : 0);
+      else cost += this.#finder.costOfLast(meters ? this.#unpaidAccess(command, result) : 0);
       left -= result.length;
       results[done++] = result;
     }
@@ -206,15 +193,6 @@ export class CommandRunner {
       this.#charges.pause(request.client, (REQUEST_OVERHEAD_BYTES + forbiddenBytes) / FORBIDDEN_BYTES_PER_MS);
     }
     return encodeResults(results);
-  }
-
-  #costOfLast(accessCost: number): number {
-    // A negative or NaN cost must not cancel the work of other commands.
-    const reported = Math.max(this.#service.executionCost || 0, 0);
-    const cost = Math.max(reported, accessCost);
-    this.#reportedCost += Math.min(reported, BATCH_WORK_MAX);
-    this.#accessCost += cost - reported || 0;
-    return cost;
   }
 
   /**

@@ -6,7 +6,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { MissingRight } from "../../protocol/store/refusal-text.ts";
-import type { StoreExtension } from "./store-extension.ts";
+import type { CommandCounter, StoreExtension } from "./store-extension.ts";
 
 /** The entries of the replicated state by their full names: the name space (one character), then the key. */
 export interface NamedEntries {
@@ -16,10 +16,15 @@ export interface NamedEntries {
   delete(name: string): void;
 }
 
-/** The replicated state of one service: byte strings by latin1 keys, in a name space of its own. */
+/**
+ * The replicated state of one service: byte strings by key, in a name space of its own. A key is any string, and one of
+ * latin1 characters takes half the space. A key and its value may have 2 MB together.
+ */
 export interface ServiceState {
   /** Only for the key-value service, which has several name spaces. */
   readonly named?: NamedEntries | undefined;
+  /** @internal The key-value service calls this when it is created, so that a service around it need not forward it. */
+  adopt?(counter: CommandCounter): void;
   /** The memory that the service may use for caches. It is lower in a small heap, and falls as the heap fills. */
   readonly cacheBytesMax?: number | undefined;
   /** The stored bytes, not a copy. The caller must not change them. */
@@ -115,8 +120,8 @@ export interface OrderedBatch {
  */
 export interface Service extends ServiceHooks, StoreExtension {
   /**
-   * Receives every stored entry, in key order and before any other call, so that the service can rebuild its data in
-   * memory.
+   * Receives every stored entry before any other call, so that the service can rebuild its data in memory. The entries
+   * come in key order, first those with latin1 keys and then the others.
    * @throws Malformed when the service never stored such an entry
    */
   load(key: string, value: Uint8Array): void;
@@ -148,10 +153,9 @@ export interface ServiceHooks {
    */
   readonly queryCost?: number | undefined;
   /**
-   * The cost of the last `execute`. A client with costly commands waits longer until it is served again. The cost must
-   * be counted, not measured, so that it is the same on every replica: from level 12 on, it decides which requests a
-   * batch defers. Include the accesses to the state if a command can make many, because the library's own count of
-   * them may depend on your caches, and so cannot defer a request.
+   * The cost of the last `execute`, like `queryCost`. A client with costly commands waits longer until it is served
+   * again, and a leader puts fewer of them into a batch. No result depends on it, so replicas may report different
+   * costs, once the cluster is at level 13.
    */
   readonly executionCost?: number | undefined;
   /**

@@ -21,6 +21,12 @@ export function foundingOf({ id, clients, view, maxClients }: Cluster): Founding
   return { cluster: id, clients, view, maxClients };
 }
 
+interface OtherLimits {
+  readonly record: RecordLimits;
+  /** Replaces `ACCOUNT_WORK_MAX`. The bound of a whole batch follows it. */
+  readonly accountWorkMax: number;
+}
+
 export interface ExecutorOptions extends Founding {
   readonly crypto: Crypto;
   readonly stored: StoredState;
@@ -29,7 +35,7 @@ export interface ExecutorOptions extends Founding {
   /** Size of the value cache, read for each use. The service may use the same amount for its own cache. */
   readonly cacheBytesMax?: number | undefined;
   /** Only for tests. The limits must be the same on every replica. */
-  readonly limits?: (Partial<Omit<ClientTableLimits, "maxClients">> & { readonly record?: RecordLimits }) | undefined;
+  readonly limits?: Partial<Omit<ClientTableLimits, "maxClients"> & OtherLimits> | undefined;
   /** Only for tests: the newest level that can be executed. */
   readonly levelNewest?: number | undefined;
 }

@@ -68,6 +68,7 @@ export class Executor {
   readonly screening: Screening;
   readonly governed: GovernedState;
   readonly #parts: StateParts;
+  readonly #accountWorkMax: number | undefined;
   place: BatchPlace | null = null;
   #applied: Position;
   /** The last instance whose changes `takeGroup` has returned. */
@@ -83,6 +84,7 @@ export class Executor {
       moveLeader: (leader) => this.#moves.push(leader),
     });
     this.#applied = options.applied;
+    this.#accountWorkMax = options.limits?.accountWorkMax;
     this.loader = new StateLoader(this.#parts);
     this.screening = new Screening(this.#parts, () => this.#applied);
     this.governed = new GovernedState(this.#parts);
@@ -148,7 +150,7 @@ export class Executor {
     const revoked: Digest[] = [];
     const accountOf = (client: Digest): Digest => this.governed.accountOf(client);
     const room = new ResultRoom(this.level, accountOf);
-    const batchWork = new BatchWork(this.level, accountOf);
+    const batchWork = new BatchWork(this.level, accountOf, this.#accountWorkMax);
     let deferred: Set<Digest> | null = null;
     this.#beginBatch(batch);
     commands.beginBatch();

@@ -1,7 +1,7 @@
 /** The key-value service: wires up the parts in store/, and dispatches each command to its row in store/commands.ts. */
 
 import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
-import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { LastEntry } from "../../protocol/base/memo.ts";
 import { shownName } from "../../protocol/governance/names.ts";
@@ -33,6 +33,7 @@ import type {
   ServiceState,
 } from "./contract.ts";
 import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
+import { isLatin1 } from "./service-space.ts";
 import { accessOf, type Outcome, type Parts, rowOf } from "./store/commands.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory, Version } from "./store/contract.ts";
 import { Guard } from "./store/guard.ts";
@@ -45,7 +46,7 @@ import { isPlain, PlainCommands } from "./store/plain-commands.ts";
 import { answered, REQUEST_FULL, Refusal, refused } from "./store/refusal.ts";
 import { countDecodable } from "./store/request-size.ts";
 import { WorkMeter } from "./store/work.ts";
-import type { ChangedBy, RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
+import type { ChangedBy, CommandCounter, RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
 import { ValueCache } from "./value-cache.ts";
 
 /** Default size of the cache of encoded answers to `get`. */
@@ -57,6 +58,8 @@ const MALFORMED = new Uint8Array(encodeStoreResult(NO_COMMAND));
 const NOT_PERMITTED = new Uint8Array(
   encodeStoreResult(refused("NOT_PERMITTED", `this client has no right to these keys; ${CLIENT_LIST_ADVICE}`)),
 );
+
+type Step = (parts: Parts, command: StoreCommand, context: ExecutionContext) => Outcome;
 
 /** Null unless the bytes are a command of any level. */
 function commandIn(bytes: Uint8Array): StoreCommand | null {
@@ -78,6 +81,10 @@ function shortened(outcome: Outcome): Outcome {
   if (ArrayBuffer.isView(outcome) || outcome.type !== "refused" || outcome.message.length <= SHORT_MESSAGE_LENGTH)
     return outcome;
   return { ...outcome, message: outcome.message.replace(/[^ -~]/g, "?").slice(0, SHORT_MESSAGE_LENGTH) };
+}
+
+function isBusy(outcome: Outcome): boolean {
+  return !ArrayBuffer.isView(outcome) && outcome.type === "refused" && outcome.code === "BUSY";
 }
 
 function encoded(outcome: Outcome): Uint8Array {
@@ -152,6 +159,7 @@ export class KvService implements Service {
       meter: this.#meter,
       level: this.#level,
     };
+    state.adopt?.(this.commandCounter);
   }
 
   followLevel(level: () => number): void {
@@ -213,6 +221,25 @@ export class KvService implements Service {
     work: () => (this.#level() >= SINCE.requestBounds ? this.#meter.work : null),
   };
 
+  readonly #counter: Omit<CommandCounter, "work"> & { work: number | null } = {
+    work: null,
+    beginBatch: () => this.#meter.beginBatch(),
+    execute: (service, bytes, context) => {
+      this.#counter.work = null;
+      if (this.#level() < SINCE.countedCommands) return service.execute(bytes, context);
+      this.#meter.expect(bytes);
+      const refusal = service.execute === KvService.prototype.execute ? null : this.#rehearse(bytes, context);
+      const result = refusal ?? service.execute(bytes, context);
+      this.#meter.expect(null);
+      return result;
+    },
+  };
+
+  /** @internal */
+  get commandCounter(): CommandCounter {
+    return this.#counter;
+  }
+
   get revision(): number {
     return this.#store.revision;
   }
@@ -234,6 +261,7 @@ export class KvService implements Service {
 
   /** Loads one stored entry. @throws Malformed if the stored bytes are not an entry of this service */
   load(key: string, value: Uint8Array): void {
+    if (!isLatin1(key)) throw new Malformed("STORED_KEY");
     this.#guard.entryLoaded();
     this.#store.load(key, value);
   }
@@ -302,13 +330,35 @@ export class KvService implements Service {
 
   execute(bytes: Uint8Array, context: ExecutionContext): Uint8Array {
     const command = this.#decode(bytes);
-    this.#meter.beginCommand();
+    this.#meter.beginCommand(bytes);
     if (command === null) return MALFORMED;
+    const outcome = this.#run(rowOf(command).execute, command, context);
+    return encoded(context.replyFull && this.#level() >= SINCE.rules ? shortened(outcome) : outcome);
+  }
+
+  /**
+   * Counts a client's command before a service around the store gets it, because that service may answer it from a
+   * cache on some replicas. Returns BUSY if the command does not fit, and otherwise null.
+   */
+  #rehearse(bytes: Uint8Array, context: ExecutionContext): Uint8Array | null {
+    // The store does this in each call, which the service may make on some replicas only.
+    this.#leases.beginCommand(context.client);
+    this.#meter.beginCommand();
+    const command = this.#decode(bytes);
+    const rehearse = command && rowOf(command).rehearse;
+    if (!rehearse) return null;
+    this.#meter.beginCommand(bytes);
+    const outcome = this.#run(rehearse, command, context);
+    return isBusy(outcome) ? encoded(outcome) : null;
+  }
+
+  #run(step: Step, command: StoreCommand, context: ExecutionContext): Outcome {
     this.#store.stampWith(context.timestampMs, context.client);
     this.#guard.beginCommand(context);
     this.#leases.beginCommand(context.client);
-    const outcome = answered(() => rowOf(command).execute(this.#parts, command, context));
-    return encoded(context.replyFull && this.#level() >= SINCE.rules ? shortened(outcome) : outcome);
+    const outcome = answered(() => step(this.#parts, command, context));
+    if (this.#meter.isCounted) this.#counter.work = this.#meter.commandWork;
+    return outcome;
   }
 
   /** Ends these clients' leases that have no keys attached. */

@@ -2,7 +2,8 @@
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { decoded, Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import { GRANT_SPACE, isStoreEntry, NAME_SPACE, RECORD_SPACE, SERVICE_SPACE } from "./state.ts";
+import { wideKeyOf } from "./service-space.ts";
+import { GRANT_SPACE, isStoreEntry, NAME_SPACE, RECORD_SPACE, SERVICE_SPACE, WIDE_SPACE } from "./state.ts";
 import type { StateParts } from "./state-parts.ts";
 import type { ChangeListener } from "./store/contract.ts";
 
@@ -31,6 +32,7 @@ export class StateLoader {
       if (key.startsWith(SERVICE_SPACE)) service.load(latin1Part(key, SERVICE_SPACE.length), value);
       else if (key.startsWith(GRANT_SPACE)) grants.load(key, value);
       else if (level.inForce >= SINCE.store && isStoreEntry(key)) this.#loadNamed(key, value);
+      else if (level.inForce >= SINCE.wideKeys && key.startsWith(WIDE_SPACE)) service.load(wideKeyOf(key), value);
       else this.#loadOwn(key, value);
     } catch (cause) {
       if (!(cause instanceof Malformed)) throw cause;
@@ -78,7 +80,7 @@ export class StateLoader {
    * such an entry.
    */
   isStray(key: string): boolean {
-    if (key.startsWith(SERVICE_SPACE) || isStoreEntry(key)) return false;
+    if (key.startsWith(SERVICE_SPACE) || key.startsWith(WIDE_SPACE) || isStoreEntry(key)) return false;
     const stray = decoded(() => this.#parts.clients.isStray(key));
     return stray === true;
   }

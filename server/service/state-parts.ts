@@ -25,8 +25,9 @@ import { Grants } from "./rights/grants.ts";
 import { Names } from "./rights/names.ts";
 import { Parties } from "./rights/parties.ts";
 import type { SharedStore } from "./rights/party-contract.ts";
+import { ServiceSpace } from "./service-space.ts";
 import { SPACE_KEY, SpaceReports } from "./space-reports.ts";
-import { ReplicatedState, ServiceSpace } from "./state.ts";
+import { ReplicatedState } from "./state.ts";
 
 const NO_PREFIXES: readonly string[] = [];
 
@@ -96,11 +97,14 @@ export class StateParts {
       sharedPrefixes: () => this.shared?.sharedPrefixes ?? NO_PREFIXES,
       revoked,
     });
-    this.service = options.service(new ServiceSpace(this.state), level);
+    const space = new ServiceSpace(this.state, level);
+    this.service = options.service(space, level);
     this.service.followLevel?.(level);
     this.shared = this.service.joinParties?.(this.parties) ?? null;
     this.commands = new CommandRunner({
       service: this.service,
+      // Read only now: a store that the service creates later may exist on some replicas only.
+      counter: this.service.commandCounter ?? space.adopted,
       state: this.state,
       charges: this.charges,
       level,
@@ -120,7 +124,9 @@ export class StateParts {
       keepsHistory: this.service.retain !== undefined,
       revoked,
       apply: (statement, place) =>
-        this.shared?.takesJointWrites ? executeJointWrite(this.service, statement, place, level()) : NO_JOINT_WRITES,
+        this.shared?.takesJointWrites
+          ? executeJointWrite(this.commands.jointService, statement, place, level())
+          : NO_JOINT_WRITES,
       moveLeader,
     };
     this.singles = new Map<string, Single>([

@@ -7,10 +7,12 @@
 import { assert } from "../../protocol/base/errors.ts";
 import { BYTES_PER_COST, CHANGE_COST, ENTRY_COST, LOADED_BYTES_PER_COST } from "../../protocol/base/limits.ts";
 import { recall } from "../../protocol/base/memo.ts";
-import type { NamedEntries, ServiceState, StoredState } from "./contract.ts";
+import type { ServiceState, StoredState } from "./contract.ts";
 import { Arena, ValueCache } from "./value-cache.ts";
 
 export const SERVICE_SPACE = "k";
+/** A service's entries whose keys are not latin1, from level 13 on (service-space.ts). */
+export const WIDE_SPACE = "w";
 /** The name spaces that level 2 adds for the key-value service, one letter each (store/entries.ts). */
 const STORE_SPACES = "lotv";
 /** Clients and their sessions. */
@@ -144,32 +146,4 @@ export function isStoreEntry(name: string): boolean {
   return (
     (name !== "" && STORE_SPACES.includes(name.charAt(0))) || name === SINCE_ENTRY || name === COMPACTION_MARK_ENTRY
   );
-}
-
-export class ServiceSpace implements ServiceState {
-  readonly #state: ReplicatedState;
-
-  constructor(state: ReplicatedState) {
-    this.#state = state;
-  }
-
-  get cacheBytesMax(): number {
-    return this.#state.cacheBytesMax;
-  }
-
-  get named(): NamedEntries {
-    return this.#state;
-  }
-
-  get(key: string): Uint8Array | undefined {
-    return this.#state.get(SERVICE_SPACE + key);
-  }
-
-  set(key: string, value: Uint8Array): void {
-    this.#state.set(SERVICE_SPACE + key, value);
-  }
-
-  delete(key: string): void {
-    this.#state.delete(SERVICE_SPACE + key);
-  }
 }

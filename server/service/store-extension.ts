@@ -1,6 +1,7 @@
 /** What the library offers to the key-value service, beyond the interface for every service (contract.ts). */
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
+import type { ExecutionContext, Service } from "./contract.ts";
 import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
@@ -26,8 +27,20 @@ export interface RequestBounds {
   end(): void;
   /** Called once for each. True if it gets `deferred`, because those before it have done all that one request may. */
   defers(command: Uint8Array): boolean;
-  /** The work of the batch so far that its commands' size does not show, in cost units. Null if it is not counted. */
+  /** For level 12: the work of the batch so far that sizes do not show, in cost units. Null if it is not counted. */
   work(): number | null;
+}
+
+/**
+ * @internal The store's count of clients' commands, from level 13 on. It depends only on the command, the batch and the
+ * state, whatever the service that runs the store does (docs/internals/store.md, "Bounds of a batch").
+ */
+export interface CommandCounter {
+  beginBatch(): void;
+  /** Has the service execute a client's command, unless the request or the batch has no room for its work. */
+  execute(service: Pick<Service, "execute">, command: Uint8Array, context: ExecutionContext): Uint8Array;
+  /** The work of that command that its size does not show, in cost units. Null if the store did not get it. */
+  readonly work: number | null;
 }
 
 /** @internal What can change an answer, and change it back: only administrators' statements, or clients too. */
@@ -51,6 +64,8 @@ export interface StoreExtension {
   joinParties?(parties: PartyClients): SharedStore;
   /** @internal */
   readonly requestBounds?: RequestBounds;
+  /** @internal */
+  readonly commandCounter?: CommandCounter;
   /** @internal Set if the last `query` gave an answer that has no revision, so that it needs a date. */
   readonly queryChangedBy?: ChangedBy | undefined;
   /** Called at most once, before the first batch. */

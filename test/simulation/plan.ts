@@ -3,6 +3,7 @@
  * rate of its own. Runs in which few kinds are enabled find what a mix of everything hides.
  */
 
+import { REQUEST_COST } from "../../protocol/base/limits.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 import { leastPeriod } from "../../server/archive/checkpoints.ts";
@@ -102,6 +103,8 @@ export interface Plan {
   readonly namesakes?: boolean;
   /** How many sessions of one client replicas remember. Null: as many as in a release. */
   readonly sessionsMax: number | null;
+  /** A bound on an account's work in a batch that a few ordinary requests reach, so that batches defer some. */
+  readonly accountWorkMax?: number | undefined;
   readonly leases?: LeasePlan;
   readonly ambushes?: AmbushPlan;
   /** Do clients ask for receipts and heads? */
@@ -144,6 +147,7 @@ const PREVIOUS_LEVEL_SALT = 0x6707;
 const STEPS_SALT = 0x3c217;
 const BANDWIDTH_SALT = 0xba2d;
 const NAMESAKES_SALT = 0x2a3e;
+const DEFERRALS_SALT = 0xdefe2;
 const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
 const LIAR_SHARE = 0.8;
@@ -166,11 +170,18 @@ export function drawPlan(seed: number, { rules = false } = {}): Plan {
     ...withParties(withBandwidth(troubled, seed), seed, rules),
     shortages: drawShortages(seed),
     namesakes: seeded(seed ^ NAMESAKES_SALT).chance(0.1),
+    accountWorkMax: drawAccountWork(seed),
   };
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
     ? drawn
     : { ...drawn, eventsMax: drawn.parties ? PARTIES_EVENTS_MAX : EVENTS_MAX };
+}
+
+/** One small request costs a little more than the lowest of these. */
+function drawAccountWork(seed: number): number | undefined {
+  const random = seeded(seed ^ DEFERRALS_SALT);
+  return random.chance(0.2) ? REQUEST_COST * random.pick([1, 2, 4, 8]) : undefined;
 }
 
 function withBandwidth(plan: Plan, seed: number): Plan {

@@ -252,8 +252,12 @@ function endpointsOf(
   return { strangers, crowding, visitors, leases, parties, namesakes, end };
 }
 
-function limitsOf({ sessionsMax, steps }: Plan): NonNullable<ExecutorOptions["limits"]> {
-  return { ...(sessionsMax === null ? {} : { sessionsMax }), ...(steps && { record: steps.record }) };
+function limitsOf({ sessionsMax, steps, accountWorkMax }: Plan): NonNullable<ExecutorOptions["limits"]> {
+  return {
+    ...(sessionsMax === null ? {} : { sessionsMax }),
+    ...(steps && { record: steps.record }),
+    ...(accountWorkMax && { accountWorkMax }),
+  };
 }
 
 function sorted(world: World): Record<string, number> {

@@ -20,6 +20,7 @@ import type { PartyClients, SharedStore } from "../../server/service/rights/part
 import type { OrderedReply } from "../../server/service/screening.ts";
 import { SERVICE_SPACE } from "../../server/service/state.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "../../server/service/store/contract.ts";
+import type { ChangedBy, CommandCounter, RequestBounds } from "../../server/service/store-extension.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 
 /** So few that most restarts find a saved index. */
@@ -60,6 +61,7 @@ export class RootedService implements Service {
       },
     });
     const rooted: ServiceState = {
+      adopt: (counter) => state.adopt?.(counter),
       ...watched(state, SERVICE_SPACE),
       named: state.named && watched(state.named, ""),
     };
@@ -72,6 +74,27 @@ export class RootedService implements Service {
 
   get accessRules(): AccessRules {
     return this.#service.accessRules;
+  }
+
+  get requestBounds(): RequestBounds {
+    return this.#service.requestBounds;
+  }
+
+  /** This class caches nothing, so the store is counted as in a real replica, unless another service wraps this one. */
+  get commandCounter(): CommandCounter {
+    const counter = this.#service.commandCounter;
+    return {
+      beginBatch: () => counter.beginBatch(),
+      execute: (service, command, context) =>
+        counter.execute(service === this ? this.#service : service, command, context),
+      get work() {
+        return counter.work;
+      },
+    };
+  }
+
+  get queryChangedBy(): ChangedBy | undefined {
+    return this.#service.queryChangedBy;
   }
 
   get wakeMs(): number | null {

@@ -14,3 +14,4 @@ export const LEVEL_9 = 9;
 export const LEVEL_10 = 10;
 export const LEVEL_11 = 11;
 export const LEVEL_12 = 12;
+export const LEVEL_13 = 13;

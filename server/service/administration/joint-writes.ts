@@ -25,13 +25,15 @@ import {
 import type { BatchPlace } from "../clients/client-records.ts";
 import type { Service } from "../contract.ts";
 
+export type JointService = Pick<Service, "execute" | "history">;
+
 export const NO_JOINT_WRITES = administrationRefused("REFUSED", "only the key-value service takes joint writes");
 
 /**
  * Whether the comparison says that a rule, quota or successor is absent, and only a client has written its key. Clients
  * can do that until there is a policy, and must not void the first one by it.
  */
-function expectsNoPolicy({ history }: Service, { from, to, target, relation, number }: Comparison): boolean {
+function expectsNoPolicy({ history }: JointService, { from, to, target, relation, number }: Comparison): boolean {
   const range = { from: latin1(from), to: to && latin1(to) };
   const expectsAbsence = TARGETS[target] === "modRevision" && RELATIONS[relation] === "=" && number === 0;
   if (!expectsAbsence || !isOneKey(range) || !isPolicyOrSuccessorKey(range.from)) return false;
@@ -42,13 +44,13 @@ function expectsNoPolicy({ history }: Service, { from, to, target, relation, num
 /** Agreed time may be this far ahead of the clock that numbered a statement. */
 const CLOCK_DRIFT_MS = 5_000;
 
-function isMadeAfter({ history }: Service, revision: number, statementUs: number): boolean {
+function isMadeAfter({ history }: JointService, revision: number, statementUs: number): boolean {
   if (!history || revision <= history.compacted || revision > history.revision) return false;
   return (history.timeOf?.(revision) ?? 0) > statementUs / 1_000 + CLOCK_DRIFT_MS;
 }
 
 export function executeJointWrite(
-  service: Service,
+  service: JointService,
   { body, number }: Statement,
   place: BatchPlace,
   level: number,

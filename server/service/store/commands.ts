@@ -48,6 +48,11 @@ interface Row<C> {
   readonly access: (command: C, level: number) => Access | null;
   /** A result that can be large must be replaced by `REPLY_FULL` while `context.replyFull` is set. @throws Refusal */
   readonly execute: (parts: Parts, command: C, context: ExecutionContext) => Outcome;
+  /**
+   * Uses the meter as `execute` would, and changes nothing. Needed if the command counts work and may change nothing,
+   * because a service around the store could answer it from a cache.
+   */
+  readonly rehearse?: Row<C>["execute"];
   /** Answers without ordering. If this is missing or returns null, the command must be ordered. */
   readonly query?: (parts: Parts, command: C) => Outcome | null;
   /** Needed if the answer of `query` can change and then change back (protocol section 3, "Dated reads"). */
@@ -114,6 +119,11 @@ function largeQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<
   };
 }
 
+/** A command that counts work, and never changes anything. */
+function countedRead<C>(execute: Row<C>["execute"]): Execution<C> {
+  return { execute, rehearse: execute, grows: neverGrows };
+}
+
 /** A query about the policy, whose result has a row for each rule, quota, successor or party. */
 function policyQuery<C>(changedBy: ChangedBy, query: (parts: Parts) => Outcome): Execution<C> {
   return {
@@ -122,18 +132,18 @@ function policyQuery<C>(changedBy: ChangedBy, query: (parts: Parts) => Outcome):
       parts.meter.alone().scan(ROW_KEYS * parts.parties.countRows());
       return query(parts);
     },
-    execute: (parts, _, { replyFull, client }) => {
+    ...countedRead((parts, _, { replyFull, client }) => {
       if (replyFull) return REPLY_FULL;
       // Below this level, a counter would claim a reserve, and so change the results of other clients.
       if (parts.level() >= SINCE.requestBounds) parts.meter.inBatch(client).report(parts.parties.countRows());
       return query(parts);
-    },
-    grows: neverGrows,
+    }),
   };
 }
 
 const KEY_COMMAND: Execution<KeyCommand> = {
   execute: ({ keys, meter }, command, context) => keys.execute(command, context, meter.inBatch(context.client)),
+  rehearse: ({ keys, meter }, command, context) => keys.execute(command, context, meter.inBatch(context.client), false),
   grows: ({ keys }, command, resource) => keys.grows(command, resource),
 };
 
@@ -175,10 +185,10 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   get: { access: readsKey, ...largeQuery(({ plain }, command) => plain.get(command)) },
   range: {
     access: readsRange,
-    execute: ({ plain, meter }, command, { replyFull, client }) =>
+    ...countedRead(({ plain, meter }, command, { replyFull, client }) =>
       replyFull ? REPLY_FULL : plain.range(command, meter.inBatch(client)),
+    ),
     query: ({ plain, meter }, command) => plain.range(command, meter.alone()),
-    grows: neverGrows,
   },
 
   getAt: { access: readsKey, ...KEY_QUERY },
@@ -204,11 +214,10 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   },
   timeLeft: {
     access: readsKey,
-    execute: ({ keys, leases, meter }, command, { client }) => ({
+    ...countedRead(({ keys, leases, meter }, command, { client }) => ({
       type: "timeLeft",
       leftMs: leases.leftMsOf(keys.leaseOf(command, meter.inBatch(client))),
-    }),
-    grows: neverGrows,
+    })),
   },
   keepLeases: {
     access: noKeys,
@@ -237,15 +246,15 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   },
   lease: {
     access: noKeys,
-    execute: ({ leases, meter }, command, context) =>
+    ...countedRead(({ leases, meter }, command, context) =>
       context.replyFull ? REPLY_FULL : leases.show(command, context, meter.inBatch(context.client)),
-    grows: neverGrows,
+    ),
   },
   leases: {
     access: noKeys,
-    execute: ({ leases, meter }, command, context) =>
+    ...countedRead(({ leases, meter }, command, context) =>
       context.replyFull ? REPLY_FULL : leases.list(command, context, meter.inBatch(context.client)),
-    grows: neverGrows,
+    ),
   },
 
   history: {
@@ -268,17 +277,16 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   },
   stamped: {
     access: ({ command }, level) => accessOf(command, level),
-    execute: ({ keys, meter }, { command }, context) => {
+    ...countedRead(({ keys, meter }, { command }, context) => {
       if (command.type === "watch") return NO_COMMAND;
       return context.replyFull ? REPLY_FULL : keys.stamped(command, meter.inBatch(context.client));
-    },
+    }),
     query: ({ keys, meter }, { command }) =>
       command.type === "watch" ? NO_COMMAND : unlessEarly(keys.stamped(command, meter.alone())),
-    grows: neverGrows,
   },
   name: { access: noKeys, changedBy: nameChangedBy, ...smallQuery(nameOf) },
 
-  whoami: { access: noKeys, ...PARTY_COMMAND },
+  whoami: { access: noKeys, ...countedRead(PARTY_COMMAND.execute) },
   addClient: { access: noKeys, ...PARTY_COMMAND, grows: () => true },
   revokeClient: { access: noKeys, ...PARTY_COMMAND },
   rules: { access: () => POLICY, ...policyQuery("clients", ({ parties }) => ({ type: "rules", ...parties.report() })) },

@@ -11,8 +11,11 @@
  * 4. A batch's effort leaves out the number of parts, entries and loads. Ordinary programs reach the other limits
  *    on those, and a read that is alone in its request is not repeated after BUSY. `WorkMeter.work` has them all, for
  *    the bound that defers whole requests (batch-work.ts).
+ * 5. From level 13 on, only the command that `expect` has announced is *counted*, and only once. Any other call has the
+ *    limits of a command that is alone, and leaves no trace: a service around the store may make it on some replicas
+ *    only, for example to fill a cache.
  */
-import type { Digest } from "../../../protocol/base/bytes.ts";
+import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {
@@ -137,6 +140,9 @@ export class WorkMeter {
   #foundEffort = 0;
   /** Null if the caller does not say where requests begin. Each command then has a request's limit. */
   #request: RequestAmounts | null = null;
+  /** The client's command, until the store gets it. */
+  #expected: Uint8Array | null = null;
+  #isCounted = true;
 
   /** Clients with the same account share one client's limits. */
   constructor(level: () => number, accountOf = (client: Digest): Digest => client) {
@@ -150,7 +156,17 @@ export class WorkMeter {
     return this.#command?.cost ?? 0;
   }
 
-  /** The work of this batch so far that the size of its commands does not show, in `REQUEST_COST` units. */
+  /** The work of the last command that its size does not show, in `REQUEST_COST` units. */
+  get commandWork(): number {
+    return this.#command ? Math.max(this.#command.foundEffort * COST_PER_EFFORT, this.#command.cost) : 0;
+  }
+
+  /** Whether the current call is counted (invariant 5). */
+  get isCounted(): boolean {
+    return this.#isCounted;
+  }
+
+  /** For level 12: the work of all calls in this batch so far, in `REQUEST_COST` units. */
   get work(): number {
     return (this.#foundEffort + (this.#command?.foundEffort ?? 0)) * COST_PER_EFFORT;
   }
@@ -186,9 +202,19 @@ export class WorkMeter {
     this.#request = null;
   }
 
-  beginCommand(): void {
+  /** Null ends the wait for a command that the store did not get. */
+  expect(command: Uint8Array | null): void {
+    this.#expected = command;
+  }
+
+  /** `ordered` is the command, unless the call is a query. */
+  beginCommand(ordered?: Uint8Array): void {
     this.#foundEffort += this.#command?.foundEffort ?? 0;
     this.#command = null;
+    const expected = this.#expected;
+    const isExpected = ordered === expected || (!!ordered && !!expected && sameBytes(ordered, expected));
+    if (isExpected) this.#expected = null;
+    this.#isCounted = isExpected || this.#level() < SINCE.countedCommands;
   }
 
   /**
@@ -196,7 +222,7 @@ export class WorkMeter {
    * @throws Refusal if no effort is left
    */
   inBatch(client: Digest): Work {
-    if (client === JOINT_WRITER) return this.alone();
+    if (client === JOINT_WRITER || !this.#isCounted) return this.alone();
     const account = this.#accountOf(client);
     const { level, left, used, reserves } = this.#batch;
     const ofClient = used.get(account) ?? none();

@@ -27,7 +27,7 @@ export const BUGS: readonly Mutation[] = [
     name: "account-without-a-bound",
     breaks: "availability",
     rule: "an account's work in a batch is bounded",
-    find: "isBatchFull || (this.#used.get(account)?.work ?? 0) >= ACCOUNT_WORK_MAX",
+    find: "isBatchFull || (this.#used.get(account)?.work ?? 0) >= this.#accountMax",
     replace: "isBatchFull",
     ...WORK,
   },

@@ -54,8 +54,6 @@ export interface CheckersOptions extends ReplayOptions {
   readonly store?: DecidedStore;
   /** Where there are rules. */
   readonly clientsOfParties?: ReadonlySet<Digest>;
-  /** Counts what happened in a run, for its report. */
-  readonly count?: (what: string) => void;
 }
 
 export class Checkers implements RunObserver {

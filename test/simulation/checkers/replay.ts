@@ -10,7 +10,7 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Resource, Service, ServiceState } from "../../../server/service/contract.ts";
-import { Executor } from "../../../server/service/executor.ts";
+import { type BatchOutcome, Executor } from "../../../server/service/executor.ts";
 import type { ExecutorOptions, Founding } from "../../../server/service/executor-options.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
@@ -40,6 +40,8 @@ export interface ReplayOptions {
   readonly service?: (state: ServiceState, level: () => number) => RevisedService;
   /** The newest level that is executed. Default: that of this release. */
   readonly levelNewest?: number | undefined;
+  /** Counts what happened in a run, for its report. */
+  readonly count?: ((what: string) => void) | undefined;
 }
 
 export interface DecidedInstance {
@@ -126,11 +128,13 @@ export class Replay {
   readonly #service: RevisedService;
   /** All changes up to this revision were told. */
   #told = 0;
+  readonly #count: ReplayOptions["count"];
 
   constructor(options: ReplayOptions) {
     const { crypto, cluster, genesis, maxClients, limits = {}, levelNewest } = options;
     const { founding = { clients: "open", view: coreView(4) } } = options;
     const create = options.service ?? ((state: ServiceState, level: () => number) => new KvService(state, level));
+    this.#count = options.count;
     let inner: RevisedService | undefined;
     this.#executor = new Executor({
       crypto,
@@ -187,10 +191,8 @@ export class Replay {
     if (timestampMs === undefined) throw new Error("a decided instance without its batch's time cannot be replayed");
     this.#ran = new Map();
     const { level } = this.#executor;
-    const { replies } = this.#executor.execute(
-      { instance, timestampMs, elapsedMs, requests, upgrade, attaches },
-      digest,
-    );
+    const outcome = this.#executor.execute({ instance, timestampMs, elapsedMs, requests, upgrade, attaches }, digest);
+    const replies = this.#answered(outcome);
     this.#tellChanges(null);
     for (const listener of this.#listeners) {
       listener.before?.(this.#service);
@@ -203,6 +205,22 @@ export class Replay {
       for (const listener of this.#listeners) listener.replayed?.({ reply, instance, commands });
     }
     if (instance % INSTANCES_PER_GROUP === 0) this.#writeGroup();
+  }
+
+  /** A deferred request counts as not ordered. Its client gets no reply, and the checkers are not told of it. */
+  #answered({ replies, deferred }: BatchOutcome): OrderedReply[] {
+    const answered = replies.filter(({ status }) => status !== "BUSY");
+    for (const reply of replies) {
+      if (reply.status !== "BUSY") continue;
+      const { kind, commands, digest } = reply.request;
+      // A batch may hold a request twice.
+      const isAnswered = answered.some(({ request }) => request.digest === digest);
+      const hasRun = !isAnswered && commands.some((command) => this.#ran.has(command));
+      if (reply === replies[0] || kind === "resolve" || hasRun || !deferred?.has(digest))
+        throw new Violation("exactly-once", `instance ${this.instance} defers a request of kind ${kind} wrongly`);
+      this.#count?.(`deferred: ${kind === "administer" ? "statements" : "requests"}`);
+    }
+    return answered;
   }
 
   #spyOn(inner: RevisedService): RevisedService {

@@ -6,7 +6,8 @@ import { COMMAND_COST, ENTRY_COST, KEY_COST, REQUEST_COMMANDS_MAX } from "../../
 import { uncountedCommands } from "../../../../protocol/ordering/command-count.ts";
 import { decodeStoreResult, encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
-import { ReplicatedState, ServiceSpace } from "../../../../server/service/state.ts";
+import { ServiceSpace } from "../../../../server/service/service-space.ts";
+import { ReplicatedState } from "../../../../server/service/state.ts";
 
 const KEYS = 100;
 const ALL = { from: utf8("k"), to: utf8("l") };
@@ -17,7 +18,10 @@ const put = (key: string) => bytes({ type: "put", key: utf8(key), value: EMPTY, 
 const COMPARISON = { ...ALL, target: 3, relation: 0, number: 1, bytes: EMPTY };
 
 function filled(): KvService {
-  const service = new KvService(new ServiceSpace(new ReplicatedState({ get: () => undefined })), () => LEVEL_NEWEST);
+  const service = new KvService(
+    new ServiceSpace(new ReplicatedState({ get: () => undefined }), () => LEVEL_NEWEST),
+    () => LEVEL_NEWEST,
+  );
   service.beginBatch({ ...CONTEXT, requests: [] });
   for (let key = 0; key < KEYS; key++) service.execute(put(`k${key}`), CONTEXT);
   return service;
@@ -49,14 +53,17 @@ it("a deleteRange is charged one command's execution cost per key, and none of i
 });
 
 it("a refused keys-only read of versions loads none of them", () => {
-  const state = new ServiceSpace(new ReplicatedState({ get: () => undefined }));
+  const state = new ServiceSpace(new ReplicatedState({ get: () => undefined }), () => LEVEL_NEWEST);
   const service = new KvService(state, () => LEVEL_NEWEST);
   service.beginBatch({ ...CONTEXT, requests: [] });
   const large = bytes({ type: "put", key: utf8("k"), value: new Uint8Array(1024 * 1024), ifRevision: null });
   for (const command of [large, large]) service.execute(command, CONTEXT);
   const versions = bytes({ type: "versions", key: utf8("k"), below: 2, limit: 1, keysOnly: true });
   const loads = vi.spyOn(state.named, "get");
-  const results = Array.from({ length: 100 }, () => decodeStoreResult(service.execute(versions, CONTEXT)).type);
+  const results = Array.from(
+    { length: 100 },
+    () => decodeStoreResult(service.commandCounter.execute(service, versions, CONTEXT)).type,
+  );
   const answered = results.indexOf("refused");
   expect(answered).toBeGreaterThan(0);
   expect(loads).toHaveBeenCalledTimes(answered);

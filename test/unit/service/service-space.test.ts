@@ -1,0 +1,66 @@
+/** The keys of a service, and the names of their entries. */
+import * as fc from "fast-check";
+import { expect, test } from "vitest";
+import { EMPTY, textOf, utf8 } from "../../../protocol/base/bytes.ts";
+import type { ServiceFactory, ServiceState } from "../../../server/service/contract.ts";
+import { kvService } from "../../../server/service/kv-service.ts";
+import { LEVEL_12, LEVEL_13 } from "../../support/levels.ts";
+import { Bench, request } from "./fixtures.ts";
+
+const storeAt = (level: number) => new Map<string, Uint8Array>([["mlevel", Uint8Array.of(0, 0, 0, level)]]);
+
+/** Stores the position of each key under it, and restarts. */
+function stored(level: number, keys: readonly string[]) {
+  const loaded = new Map<string, string | null>();
+  const states: ServiceState[] = [];
+  const service: ServiceFactory = (state) => {
+    states.push(state);
+    return {
+      load: (key, value) => void loaded.set(key, textOf(value)),
+      query: () => null,
+      execute() {
+        for (const [at, key] of keys.entries()) state.set(key, utf8(`${at}`));
+        return EMPTY;
+      },
+    };
+  };
+  const bench = new Bench({ store: storeAt(level), service });
+  bench.one(request());
+  bench.restart();
+  return { names: [...bench.store.keys()], loaded, state: states.at(-1) as ServiceState };
+}
+
+test("every string is a key of its own, has a latin1 name, and is loaded again", async () => {
+  // Few characters with the same low bytes, among them half of a surrogate pair.
+  const key = fc.string({ unit: fc.constantFrom("A", "\u0001", "\u0141", "\u4101", "\ud841", "\u00ff"), maxLength: 3 });
+  await fc.assert(
+    fc.property(fc.uniqueArray(key), (keys) => {
+      const { names, loaded, state } = stored(LEVEL_13, keys);
+      expect(names.join("")).not.toMatch(/[\u0100-\uffff]/);
+      expect(loaded).toEqual(new Map(keys.map((each, at) => [each, `${at}`])));
+      expect(keys.map((each) => textOf(state.get(each) ?? EMPTY))).toEqual(keys.map((_, at) => `${at}`));
+    }),
+  );
+});
+
+test("latin1 keys are loaded first, and each kind in order", () => {
+  const { loaded } = stored(LEVEL_13, ["\u0201", "b", "a\u0141", "\u0102", "\u00ff"]);
+  expect([...loaded.keys()]).toEqual(["b", "\u00ff", "a\u0141", "\u0102", "\u0201"]);
+});
+
+test("below level 13, a name has the low bytes of its key in memory too, as on the disk", () => {
+  const { names, state } = stored(LEVEL_12, ["\u0141ukasz"]);
+  expect(names).toContain("kAukasz");
+  expect(textOf(state.get("\u0141ukasz") ?? EMPTY)).toBe("0");
+});
+
+test.each<[string, number, string, ServiceFactory?]>([
+  ["below level 13", LEVEL_12, "w\u0001A"],
+  ["with half a character", LEVEL_13, "w\u0001A\u0001"],
+  ["whose key is latin1", LEVEL_13, "w\u0000A"],
+  ["of the store, whose keys are bytes", LEVEL_13, "w\u0001A", kvService],
+])("a state is damaged if it has a wide entry %s", (_, level, name, service) => {
+  const any: ServiceFactory = () => ({ load: () => {}, query: () => null, execute: () => EMPTY });
+  const start = () => new Bench({ store: storeAt(level).set(name, new Uint8Array(24)), service: service ?? any });
+  expect(start).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
+});
