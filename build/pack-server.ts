@@ -36,13 +36,11 @@ function refuse(why: string): never {
 
 function readArguments(): { system: string; uwsFolder: string | null } {
   try {
-    // 0.8.0 documents --without-uws, which is now the default.
-    const options = { uws: { type: "string" }, "without-uws": { type: "boolean" } } as const;
-    const { values, positionals } = parseArgs({ options, allowPositionals: true });
+    const { values, positionals } = parseArgs({ options: { uws: { type: "string" } }, allowPositionals: true });
     const [system = `${process.platform}-${process.arch}`, ...more] = positionals;
     // npm runs scripts in the root of the project, wherever the user is.
     const uwsFolder = values.uws === undefined ? null : resolve(process.env.INIT_CWD ?? ".", values.uws);
-    if (more.length === 0 && !(uwsFolder && values["without-uws"])) return { system, uwsFolder };
+    if (more.length === 0) return { system, uwsFolder };
   } catch {
     // The usage message below is more helpful.
   }

@@ -46,8 +46,8 @@ interface PageVote<P> {
   readonly type: "page";
   readonly bytes: string;
   readonly page: P;
-  /** The member's last executed instance. Null from commit 77820643, whose page always counts. */
-  readonly instance: number | null;
+  /** The member's last executed instance. */
+  readonly instance: number;
 }
 
 type Vote<P> = PageVote<P> | { readonly type: "forbidden" | "newer" | "none"; readonly problem: string };
@@ -163,7 +163,7 @@ class Poll<Q, P> {
     this.#votes.set(member.id, vote);
     const isFirst = vote.type === "page" && !this.#firstInstances.has(member.id);
     if (isFirst) {
-      this.#firstInstances.set(member.id, vote.instance ?? 0);
+      this.#firstInstances.set(member.id, vote.instance);
       this.#horizon = [...this.#firstInstances.values()].sort((a, b) => a - b)[view.quorum - 1] ?? 0;
     }
     // A first page can lower the horizon, and so complete a quorum that it is not part of.
@@ -181,7 +181,7 @@ class Poll<Q, P> {
   }
 
   #lags(vote: Vote<P> | undefined): boolean {
-    return vote?.type === "page" && vote.instance !== null && vote.instance < this.#horizon;
+    return vote?.type === "page" && vote.instance < this.#horizon;
   }
 
   #pages(): PageVote<P>[] {

@@ -11,13 +11,11 @@ import {
   type Step,
   statementsOf,
 } from "../../protocol/governance/proposal.ts";
-import { awaitsReady } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { countersign, type SignedStatement, statementBytes } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { ApproveOptions, ProposeOptions } from "../ballots/proposal-info.ts";
 import { nextNumber, requireAdministrators } from "../members/statements.ts";
-import { reconfigurationsIn } from "../review/plan.ts";
 import { type Review, requireApprovable, reviewOf } from "../review/review.ts";
 import { type AdministratorKey, signWith } from "../signers/signer.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
@@ -46,10 +44,8 @@ export function proposalOf(
   { nowMs, highest }: { readonly nowMs: number; readonly highest: number },
   { note = "", validMs = PROPOSAL_VALID_MS }: Pick<ProposeOptions, "note" | "validMs">,
 ): Proposal {
-  // Approvers with 0.8.0 refuse a join without this flag.
-  const dropsOldClients = reconfigurationsIn(steps).some(({ change }) => awaitsReady(change));
   const number = nextNumber(Math.floor(nowMs), highest);
-  const proposal = { number, notAfterMs: Math.floor(nowMs) + Math.floor(validMs), note, dropsOldClients, steps };
+  const proposal = { number, notAfterMs: Math.floor(nowMs) + Math.floor(validMs), note, dropsOldClients: false, steps };
   const fault =
     validMs >= 1 && validMs <= PROPOSAL_VALID_MS_MAX
       ? excessOf(proposal)

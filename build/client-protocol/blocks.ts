@@ -6,7 +6,7 @@ import { createCipheriv } from "node:crypto";
 import { bytesOf, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import * as limits from "../../protocol/base/limits.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
-import { encodeFetchLinks, encodeLinks, encodeSignal } from "../../protocol/gateway/capabilities.ts";
+import { encodeFetchLinks, encodeLinks } from "../../protocol/gateway/capabilities.ts";
 import {
   CLOSE_CODES,
   encodeWelcome,
@@ -469,7 +469,6 @@ function vectors(): string {
     "gateway handshake": example.gatewayHandshake,
     "Noise key, client to replica": example.noiseKeys.send,
     "frame keys, client to replica": crypto.hkdf(example.noiseKeys.send, EMPTY, utf8("quorate/frame-keys/1"), 96),
-    "frame for large values": encodeSignal("CAN_LARGE_VALUES"),
     "get sky": encodeCommand({ type: "get", key: utf8("sky") }),
     "put sky=blue": example.command,
     "request digest": example.requestDigest,

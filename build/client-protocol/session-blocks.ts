@@ -1,6 +1,5 @@
 /** The blocks on resolving a request, ending a session, signals and pings. */
 import { hex } from "../../protocol/base/bytes.ts";
-import { WATCH_CHANGES_MAX } from "../../protocol/base/limits.ts";
 import { encodeNotice, encodePong, encodeSignal, LINKS, type SignalName } from "../../protocol/gateway/capabilities.ts";
 import { encodeResolve, SESSION_END } from "../../protocol/ordering/request.ts";
 import { type Resolution, resolutionSchema } from "../../protocol/store/commands.ts";
@@ -21,11 +20,8 @@ const SIGNAL_MEANINGS: Readonly<Record<SignalName, readonly [answer: string, mea
   PING: ["PONG", "tests the connection"],
   BLIND_PING: ["PONG", "the same, from a client that cannot see a frame until all of it has arrived"],
   ASK_ADDRESSES: ["ADDRESSES", "asks for the [address list](#addresses)"],
-  CAN_LARGE_VALUES: ["none", "the client reads values of the full size; only replicas of the previous release need it"],
-  CAN_LARGE_ANSWERS: [
-    "none",
-    `the client reads watch reports with more than ${WATCH_CHANGES_MAX.toLocaleString("en")} changes; likewise`,
-  ],
+  CAN_LARGE_VALUES: ["none", "no effect; the SDK of 0.9.0 sends it"],
+  CAN_LARGE_ANSWERS: ["none", "no effect; the SDK of 0.9.0 sends it"],
   CAN_GCM: ["none", EXTENSION],
   ASK_LEADER: ["LEADER", EXTENSION],
   ASK_CAPABILITIES: ["CAPABILITIES", EXTENSION],

@@ -49,8 +49,7 @@ export const COMMAND_MEANINGS: Readonly<Record<StoreCommand["type"], string>> = 
 };
 
 export const RESULT_MEANINGS: Readonly<Record<StoreResult["type"], string>> = {
-  refused:
-    "Nothing has changed, except that DECODE_FAILED only [replaces a result](../internals/store.md#large-values). `code` is an [error code](errors.md). After BUSY, send the command in a new request.",
+  refused: "Nothing has changed. `code` is an [error code](errors.md). After BUSY, send the command in a new request.",
   written: "The key after the write.",
   conflict: "Nothing has changed. `modRevision` is the key's, or 0 if it is missing.",
   deleted: "`revision` is that of the deletion.",

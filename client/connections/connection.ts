@@ -499,9 +499,6 @@ export class Connection {
     this.#timer?.cancel();
     this.#timer = null;
     this.#clusterTimeMs = this.#greetedTimeMs;
-    // Without these two, a gateway of commit 77820643 withholds large answers.
-    channel.send(encodeSignal("CAN_LARGE_ANSWERS"));
-    channel.send(encodeSignal("CAN_LARGE_VALUES"));
     channel.send(encodeSignal("ASK_LEADER"));
     this.uploads = new Uploads(channel, this.#options.clock, this.handshakeMs);
     this.#heartbeat = new Heartbeat(channel, (events) => this.#options.transport.open(this.dialled, events));

@@ -9,8 +9,7 @@ import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
 import { decodeResults } from "../../protocol/store/commands.ts";
-import { isLarge, UNREADABLE_VALUE } from "../../protocol/store/large-values.ts";
-import { decodeStoreResult, encodeStoreResult, type StoreResult } from "../../protocol/store/store-commands.ts";
+import { decodeStoreResult, type StoreResult } from "../../protocol/store/store-commands.ts";
 import type { Surroundings } from "./polls.ts";
 import type { Votes } from "./quorum.ts";
 
@@ -98,11 +97,10 @@ export class WrongAnswers {
     const { clock, crypto, replicas, onWrongAnswer } = this.#options;
     const connection = replicas.connections[at];
     const isWrong =
-      reply.kind === "ordered"
-        ? !dependsOnConnection(result)
-        : reply.kind === "unordered" &&
-          crypto.sha256(reply.result) === reply.resultDigest &&
-          misreads(truth, result, reply);
+      reply.kind === "ordered" ||
+      (reply.kind === "unordered" &&
+        crypto.sha256(reply.result) === reply.resultDigest &&
+        misreads(truth, result, reply));
     if (!isWrong || !connection) return;
     truth.judged = (truth.judged ?? new Set<number>()).add(reply.replica);
     const answer = { replica: reply.replica, timeMs: Math.floor(clock.wallMs()) };
@@ -117,12 +115,6 @@ export class WrongAnswers {
 /** The kinds have separate slots, so a late reply is judged by the rules of its request's kind. */
 function slotOf({ kind, sequence }: Reply): number {
   return (sequence % RECENT_MAX) + (kind === "unordered" ? RECENT_MAX : 0);
-}
-
-/** After a reconnect, a correct replica of commit 77820643 may still send `UNREADABLE_VALUE`. */
-function dependsOnConnection(result: Uint8Array): boolean {
-  const refusal = encodeStoreResult(UNREADABLE_VALUE);
-  return isLarge(result) || resultsIn(result).some((each) => sameBytes(each, refusal));
 }
 
 export function resultsIn(bytes: Uint8Array): Uint8Array[] {

@@ -17,7 +17,7 @@ const SIGNALS = {
   ASK_ADDRESSES: 0xffff_ffff,
   /** Answered with LEADER, now and whenever the leader hint changes (section 3, "Collected replies"). */
   ASK_LEADER: 0xffff_fffe,
-  /** The client can decode watch answers with more than `WATCH_CHANGES_MAX` changes. */
+  /** Without effect, like CAN_LARGE_VALUES. */
   CAN_LARGE_ANSWERS: 0xffff_fffc,
   /** The client can decrypt AES-GCM frames. This is its first encrypted frame. */
   CAN_GCM: 0xffff_fffb,
@@ -28,7 +28,7 @@ const SIGNALS = {
    * large frame.
    */
   BLIND_PING: 0xffff_fff9,
-  /** The client can decode the values that level 6 allows. */
+  /** Without effect. Clients of release 0.9.0 send it. */
   CAN_LARGE_VALUES: 0xffff_fff0,
   /** Answered with CAPABILITIES. This SDK needs no capability that a gateway may lack, and so does not ask. */
   ASK_CAPABILITIES: 0xffff_ffef,

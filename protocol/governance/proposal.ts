@@ -31,7 +31,7 @@ export interface Proposal {
   readonly notAfterMs: number;
   /** Any text that the proposer chose. Escape it before you show it. */
   readonly note: string;
-  /** The approvers accept that older clients cannot use the cluster afterwards. */
+  /** It has no effect, but stored proposals have signed it. */
   readonly dropsOldClients: boolean;
   readonly steps: readonly Step[];
 }

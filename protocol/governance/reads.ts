@@ -47,16 +47,15 @@ export function read<Q, P>(name: string, question: Schema<Q>, page: Schema<P>): 
   return { path: `/governance/${name}`, question, answer: record({ view: u32, page }) };
 }
 
-/** The query string that asks for the last executed instance before the answer. Earlier releases ignore it. */
+/** Without this query string, a member of release 0.9.0 omits the instance before its answer. */
 export const DATED = "dated";
 
 export function withInstance(instance: number, answer: Uint8Array): Uint8Array {
   return concat([new Writer(8).u53(instance).finish(), answer]);
 }
 
-/** An instance begins with a zero byte, and an answer never does. @throws Malformed */
-export function splitInstance(body: Uint8Array): { readonly instance: number | null; readonly answer: Uint8Array } {
-  if (body[0] !== 0) return { instance: null, answer: body };
+/** @throws Malformed */
+export function splitInstance(body: Uint8Array): { readonly instance: number; readonly answer: Uint8Array } {
   const reader = new Reader(body);
   return { instance: reader.u53(), answer: reader.raw(reader.left) };
 }

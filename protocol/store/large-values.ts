@@ -3,14 +3,7 @@
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
 
-/** What a replica of commit 77820643 sends in place of a large value, until it has received CAN_LARGE_VALUES. */
-export const UNREADABLE_VALUE = {
-  type: "refused",
-  code: "DECODE_FAILED",
-  message: "the answer has a value of more than 1 MiB, which this release of the client cannot read; update the client",
-} as const;
-
-export function isLarge(bytes: Uint8Array | null): boolean {
+function isLarge(bytes: Uint8Array | null): boolean {
   return bytes !== null && bytes.length > EARLIER_DECODED_BYTES_MAX;
 }
 

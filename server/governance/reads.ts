@@ -11,7 +11,6 @@ import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { type Naming, partyOf } from "../../protocol/governance/names.ts";
 import {
-  DATED,
   encoded,
   MANAGED_CLIENTS_READ,
   MANAGED_NAMES_READ,
@@ -42,11 +41,7 @@ export interface ReadsOptions {
 }
 
 /** `keys` belong to the client, administrator or member that signed the request. */
-type Handler = (request: {
-  readonly body: Uint8Array;
-  readonly keys: PublicKeys;
-  readonly query?: URLSearchParams;
-}) => SealedAnswer;
+type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => SealedAnswer;
 
 const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica is not serving reads at the moment\n") };
 export const FORBIDDEN: SealedAnswer = {
@@ -104,7 +99,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
     mayRead: typeof overseer,
     pageOf: (executor: Executor, question: Q, keys: PublicKeys) => P,
   ) {
-    const handler: Handler = ({ body, keys, query }) => {
+    const handler: Handler = ({ body, keys }) => {
       const executor = readable();
       if (executor === null) return NOT_READY;
       if (!mayRead(executor, keys)) return FORBIDDEN;
@@ -112,7 +107,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       if (isRejection(asked)) return MALFORMED;
       const page = pageOf(executor, asked.question, keys);
       const answer = encoded(read.answer, { view: executor.view.id, page });
-      return { status: 200, body: query?.has(DATED) ? withInstance(executor.applied.instance, answer) : answer };
+      return { status: 200, body: withInstance(executor.applied.instance, answer) };
     };
     return [read.path, handler] as const;
   }

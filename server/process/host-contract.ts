@@ -73,7 +73,8 @@ export interface HostParts {
   /** The newest level to execute. Default: that of this release; tests may set another. */
   readonly levelNewest?: number;
   /**
-   * Smaller limits for the client table, the record and the work of a batch, used by the simulator. They must be the same on all replicas.
+   * Smaller limits for the client table, the record and the work of a batch, used by the simulator. They must be the
+   * same on all replicas.
    */
   readonly clientLimits?: ExecutorOptions["limits"];
   /** Lets the simulator treat its small states like large ones (recovery/donor-search.ts). */

@@ -167,10 +167,9 @@ export function drawPlan(seed: number, { rules = false } = {}): Plan {
     seed,
   );
   const drawn = {
-    ...withParties(withBandwidth(troubled, seed), seed, rules),
+    ...withParties(withBandwidth(withDeferrals(troubled, seed), seed), seed, rules),
     shortages: drawShortages(seed),
     namesakes: seeded(seed ^ NAMESAKES_SALT).chance(0.1),
-    accountWorkMax: drawAccountWork(seed),
   };
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
@@ -178,10 +177,12 @@ export function drawPlan(seed: number, { rules = false } = {}): Plan {
     : { ...drawn, eventsMax: drawn.parties ? PARTIES_EVENTS_MAX : EVENTS_MAX };
 }
 
-/** One small request costs a little more than the lowest of these. */
-function drawAccountWork(seed: number): number | undefined {
+/** With the lowest bound, two small requests fill a whole batch. Only callers that hardly pause meet in one. */
+function withDeferrals(plan: Plan, seed: number): Plan {
   const random = seeded(seed ^ DEFERRALS_SALT);
-  return random.chance(0.2) ? REQUEST_COST * random.pick([1, 2, 4, 8]) : undefined;
+  if (!random.chance(0.15)) return plan;
+  const workload = { ...plan.workload, callers: 4, thinkUs: plan.workload.thinkUs / 8 };
+  return { ...plan, workload, accountWorkMax: REQUEST_COST * random.pick([1 / 4, 1, 2]) };
 }
 
 function withBandwidth(plan: Plan, seed: number): Plan {

@@ -33,11 +33,12 @@ export const RELEASE = {
   v0_7_0: "f48e634a",
   v0_8_0: "21102d0e",
   v0_8_0_level11: "77820643",
+  v0_9_0: "9b8d9cf7",
 } as const;
 export type Release = (typeof RELEASE)[keyof typeof RELEASE];
 export const RELEASES: readonly Release[] = Object.values(RELEASE);
 /** The only release whose clients and replicas work with today's. */
-export const LAST_RELEASE: Release = RELEASE.v0_8_0_level11;
+export const LAST_RELEASE: Release = RELEASE.v0_9_0;
 
 /** The highest level of each release. */
 export const LEVEL_OF: Readonly<Record<Release, number>> = {
@@ -51,6 +52,7 @@ export const LEVEL_OF: Readonly<Record<Release, number>> = {
   [RELEASE.v0_7_0]: 10,
   [RELEASE.v0_8_0]: 10,
   [RELEASE.v0_8_0_level11]: 11,
+  [RELEASE.v0_9_0]: 12,
 };
 
 const VERSIONS: Readonly<Record<Release, string>> = {
@@ -64,6 +66,7 @@ const VERSIONS: Readonly<Record<Release, string>> = {
   [RELEASE.v0_7_0]: "0.7.0",
   [RELEASE.v0_8_0]: "0.8.0",
   [RELEASE.v0_8_0_level11]: "0.8.0",
+  [RELEASE.v0_9_0]: "0.9.0",
 };
 
 export interface ReleasedPrograms {

@@ -48,7 +48,6 @@ export interface AdminRoutes {
 export interface GovernanceRequest {
   /** Includes /governance/, but not the query string. */
   readonly path: string;
-  readonly query: URLSearchParams;
   /** Empty if the request has no body. The handler may retain it. */
   readonly body: Uint8Array;
   /** The signer: a client, an administrator or a member. Only `signKey` is proven; a client's id covers both keys. */
@@ -148,8 +147,8 @@ async function governanceAnswer({ routes, access }: Answering, request: AdminReq
   if (!access || !routes.governance) return NOT_FOUND;
   const keys = access.signerOf(request);
   if (typeof keys === "string") return { status: 403, type: TEXT, body: `${keys}\n` };
-  const { path, query, body } = request;
-  return { type: BYTES, ...(await routes.governance({ path, query: new URLSearchParams(query), body, keys })) };
+  const { path, body } = request;
+  return { type: BYTES, ...(await routes.governance({ path, body, keys })) };
 }
 
 async function postedSealedAnswer(options: Answering, { method, body, remote, host }: AdminRequest): Promise<Answer> {

@@ -209,7 +209,7 @@ export class ClientSession implements ClientConnection, Receiver {
       case "CAN_GCM":
         this.encryption.acceptGcm();
         return;
-      // Clients send these for gateways of commit 77820643.
+      // Clients of release 0.9.0 send these, and expect no answer.
       case "CAN_LARGE_ANSWERS":
       case "CAN_LARGE_VALUES":
         return;

@@ -2,6 +2,7 @@
 import type { Mutation } from "../mutation.ts";
 
 const WORK = { foundBy: "test/unit/service/batch-work.test.ts", file: "server/service/batch-work.ts" };
+const COUNTED = "test/unit/service/counted-commands.test.ts";
 const DEFERRALS = "test/unit/consensus/queue/deferrals.test.ts";
 const QUEUE = { foundBy: DEFERRALS, file: "server/consensus/queue/request-queue.ts" };
 
@@ -63,6 +64,42 @@ export const BUGS: readonly Mutation[] = [
     file: "server/service/store/work.ts",
     find: "this.beginCommand();",
     replace: "",
+  },
+  {
+    name: "reported-cost-defers",
+    breaks: "safety",
+    rule: "no cost that a service reports defers a request",
+    foundBy: COUNTED,
+    file: "server/service/found-work.ts",
+    find: "this.#localWork += WORK",
+    replace: "this.#work += WORK",
+  },
+  {
+    name: "own-call-of-the-store-is-counted",
+    breaks: "safety",
+    rule: "a service's own calls of the store use up no shared limit",
+    foundBy: COUNTED,
+    file: "server/service/store/work.ts",
+    find: "this.#isCounted = isExpected ||",
+    replace: "this.#isCounted = true ||",
+  },
+  {
+    name: "cached-command-is-not-counted",
+    breaks: "safety",
+    rule: "the store counts a client's command before a service around it can answer from a cache",
+    foundBy: COUNTED,
+    file: "server/service/kv-service.ts",
+    find: "if (!rehearse) return null;",
+    replace: "if (rehearse || !rehearse) return null;",
+  },
+  {
+    name: "wide-key-loses-its-high-bytes",
+    breaks: "safety",
+    rule: "each key of a service has an entry of its own",
+    foundBy: "test/unit/service/service-space.test.ts",
+    file: "server/service/service-space.ts",
+    find: "if (isLatin1(name)) return name;",
+    replace: "return name;",
   },
   {
     name: "deferred-request-is-dropped",

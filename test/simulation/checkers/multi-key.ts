@@ -87,7 +87,7 @@ export class MultiKeyChecker implements RunObserver {
 
   ended(): void {
     const index = new LogIndex(this.#calls);
-    const replay = new Replay({ ...this.#options, count: undefined });
+    const replay = new Replay({ ...this.#options, count: () => {} });
     replay.listen(index);
     for (const instance of [...this.#log.keys()].sort((a, b) => a - b)) {
       replay.decided(this.#log.get(instance) as DecidedInstance);

@@ -41,7 +41,7 @@ export interface ReplayOptions {
   /** The newest level that is executed. Default: that of this release. */
   readonly levelNewest?: number | undefined;
   /** Counts what happened in a run, for its report. */
-  readonly count?: ((what: string) => void) | undefined;
+  readonly count?: (what: string) => void;
 }
 
 export interface DecidedInstance {

@@ -7,6 +7,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { connectAdministration, connectGovernance } from "../../../client/index.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { kv as run } from "../../unit/cli/streams.ts";
@@ -187,5 +188,5 @@ test("with an application's key in KV_IDENTITY, a new cluster's administrator ca
   await kv("retention set --seconds 86400");
   await kv(`client grant --keys ${JSON.parse(await kv(`client-key ${app} -o json`)).keys} --read a`);
   expect(await kv("view upgrade --dry-run", { KV_IDENTITY: app })).toContain("level 11 -> 12");
-  expect(await kv("view upgrade --yes", { KV_IDENTITY: app })).toContain("level 12");
+  expect(await kv("view upgrade --yes", { KV_IDENTITY: app })).toContain(`level ${LEVEL_NEWEST}`);
 });

@@ -236,7 +236,7 @@ test("the package's SBOM lists LevelDB, Snappy and every package that npm instal
 test("the default server package has libsodium, but no uWebSockets.js", async () => {
   const cwd = temporaryFolder();
   const script = pathToFileURL(join(root, "build/pack-server.ts"));
-  expect(await run(script, ["--without-uws", "--uws", "."], { cwd })).toMatchObject({ code: 2 });
+  expect(await run(script, ["--unknown"], { cwd })).toMatchObject({ code: 2 });
   const { code, stdout, stderr } = await run(script, ["linux-x64"], { cwd, timeoutMs: COMPILE_MS_MAX });
   expect(code, stderr).toBe(0);
   const files = execFileSync("tar", ["-xvzf", stdout.trim()], { cwd, encoding: "utf8" });

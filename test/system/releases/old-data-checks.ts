@@ -22,6 +22,7 @@ const SOON_AFTER_THE_STOP: Partial<Record<Release, string>> = {
   [RELEASE.v0_7_0]: "2027-01-02T14:00:00Z",
   [RELEASE.v0_8_0]: "2027-01-04T02:00:00Z",
   [RELEASE.v0_8_0_level11]: "2027-01-05T10:00:00Z",
+  [RELEASE.v0_9_0]: "2027-01-09T03:00:00Z",
 };
 
 /** True for the samples since 0.2.0, which several parties founded. */

@@ -32,6 +32,7 @@ const LOCK_PORT: Readonly<Record<Release, Record<Mode, number>>> = {
   [RELEASE.v0_7_0]: { bft: 30_499, cft: 30_599 },
   [RELEASE.v0_8_0]: { bft: 30_299, cft: 30_399 },
   [RELEASE.v0_8_0_level11]: { bft: 30_299, cft: 30_399 },
+  [RELEASE.v0_9_0]: { bft: 30_299, cft: 30_399 },
 };
 
 export const stampsOptionOf = (release: Release): string[] =>

@@ -103,8 +103,7 @@ test.skipIf(MISSING !== null)(
       const commands = new Map<string, string>();
       for (const command of offered(all)) {
         const force = /^(view (?!upgrade)|party (add|re))/.test(command) ? " --force" : "";
-        const drop = / (add|replace|rotate-key) /.test(command) ? " --drop-old-clients" : "";
-        commands.set(JSON.parse(await kv(`${command} --propose --yes -o json${force}${drop}`)).id, command);
+        commands.set(JSON.parse(await kv(`${command} --propose --yes -o json${force}`)).id, command);
       }
       const { proposals }: { proposals: ProposalInfo[] } = await today("proposal list");
       // A closed proposal has no risks, so it would pass as standard.

@@ -10,7 +10,7 @@ import { Load } from "../../support/load.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
-import { LAST_RELEASE, MISSING, SKIPPED } from "../../support/released-package.ts";
+import { LAST_RELEASE, LEVEL_OF, MISSING, SKIPPED } from "../../support/released-package.ts";
 
 const NAMES = ["alice", "bob", "carol", "dave"] as const;
 
@@ -54,7 +54,7 @@ test.skipIf(MISSING !== null)(
     await cluster.startAll();
     await succeeds("alice", ["view", "set-administrators", ...publicFiles, "--threshold", "3", "--yes", ...first]);
     const client = await cluster.connect({ timeoutMs: 60_000 });
-    expect(await client.level()).toBe(11);
+    expect(await client.level()).toBe(LEVEL_OF[LAST_RELEASE]);
     const old = new ReleasedClient(cluster);
     const load = new Load({ connections: [client], writers: 2, pauseMs: 250, putTimeoutMs: 60_000 });
     const approved = async (args: readonly string[]): Promise<void> => {

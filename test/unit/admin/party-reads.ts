@@ -17,8 +17,8 @@ export type Answering = (
 
 /** What the admin port passes to a handler. */
 export function partsOf({ path: url, body = EMPTY }: MemberRequest) {
-  const [path = "", query] = url.split("?");
-  return { path, query: new URLSearchParams(query), body };
+  const [path = ""] = url.split("?");
+  return { path, body };
 }
 
 /** One executor answers for every member, so a test changes it between two answers to make them differ. */

@@ -69,13 +69,3 @@ test("a member that claims a far higher instance does not obstruct a read", asyn
   });
   expect((await reads.names()).get(hex(id("bob")))).toBe("bob");
 });
-
-test("members that name no instance form a quorum with those that do", async () => {
-  const cluster = new Shared();
-  cluster.name(id("app"), "bob/a");
-  const { reads } = readsOf(cluster, (replica, _, answer) => {
-    const honest = answer() as Answer;
-    return replica < 2 ? honest : { ...honest, body: splitInstance(honest.body).answer };
-  });
-  expect((await reads.names()).get(hex(id("app")))).toBe("bob/a");
-});

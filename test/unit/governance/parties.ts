@@ -285,8 +285,8 @@ export class Parties {
       ballots: this.store(member.id),
       oversees: ({ signKey }) => this.view.administrators.map(hex).includes(hex(signKey)),
     });
-    const [route = "", query] = path.split("?");
-    return { problem: null, ...(await routes({ path: route, body, keys, query: new URLSearchParams(query) })) };
+    const [route = ""] = path.split("?");
+    return { problem: null, ...(await routes({ path: route, body, keys })) };
   }
 
   #ready(member: Member): MemberAnswer {

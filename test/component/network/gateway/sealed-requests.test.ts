@@ -34,7 +34,7 @@ const [replica, client, administrator, stranger] = [0, 1, 2, 3].map(() => newIde
 const LIMITS = { timeoutMs: 30_000, bytesMax: FRAME_BYTES_MAX };
 const HEALTHY = { ok: true, checks: [] };
 
-/** /governance/echo returns the body, /governance/bytes?n= returns n bytes, and /governance/never hangs. */
+/** /governance/echo returns the body, /governance/bytes/N returns N bytes, and /governance/never hangs. */
 function answering(toldMs = () => Date.now()) {
   const seen = { signers: [] as string[], invitations: [] as string[], known: [client, administrator] };
   const options: Answering = {
@@ -55,10 +55,13 @@ function answering(toldMs = () => Date.now()) {
       metrics: async () => "",
       status: async () => ({ replica: 3 }),
       invitation: (body) => seen.invitations.push(latin1(body)) > 0,
-      async governance({ path, query, body, keys }) {
+      async governance({ path, body, keys }) {
         seen.signers.push(hex(keys.signKey));
         if (path === "/governance/never") await new Promise(() => undefined);
-        return { status: 200, body: path === "/governance/echo" ? body : new Uint8Array(Number(query.get("n"))) };
+        return {
+          status: 200,
+          body: path === "/governance/echo" ? body : new Uint8Array(Number(path.split("/").at(-1))),
+        };
       },
     },
   };
@@ -128,7 +131,7 @@ test.each(carriers)(
     expect(echoes.map((echo) => echo.problem ?? crypto.sha256(echo.body))).toEqual(
       bodies.map((each) => crypto.sha256(each)),
     );
-    const large = await requests.ask(member, { path: `/governance/bytes?n=${most}`, ...LIMITS });
+    const large = await requests.ask(member, { path: `/governance/bytes/${most}`, ...LIMITS });
     expect(large.problem ?? large.body.length).toBe(most);
     expect(new Set(seen.signers)).toEqual(new Set([hex(client.signKey)]));
     expect([gateway.connections, faults]).toEqual([1, []]);

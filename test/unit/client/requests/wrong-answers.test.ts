@@ -6,7 +6,6 @@ import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { EARLIER_DECODED_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
-import { UNREADABLE_VALUE } from "../../../../protocol/store/large-values.ts";
 import { encodeStoreCommand, encodeStoreResult, type StoreResult } from "../../../../protocol/store/store-commands.ts";
 import { type Answer, type Behaviour, behaviours, crypto } from "../fake-replicas.ts";
 import { awaitResult, connected, type Fixture } from "../fixture.ts";
@@ -93,11 +92,10 @@ describe.for([0, 3])("replica %i", (odd) => {
     expect(await answered(({ kv }) => kv.service.invokeUnordered(NOOP), own, null)).toEqual(expected(count));
   });
 
-  test("may differ from the quorum in whether it replaces a large value", async () => {
+  test("refuses an ordered read that the quorum answers with a large value", async () => {
     const large = says({ type: "noop", payload: new Uint8Array(EARLIER_DECODED_BYTES_MAX + 1) });
     const ask = ({ kv }: Fixture) => kv.service.invokeOrdered(GET);
-    expect(await answered(ask, large, says(UNREADABLE_VALUE))).toEqual(NOBODY);
-    expect(await answered(ask, says(UNREADABLE_VALUE), large)).toEqual(NOBODY);
+    expect(await answered(ask, says(REFUSED), large)).toEqual(expected(1));
   });
 });
 
