@@ -17,11 +17,11 @@ import { DATED_READ, type Request } from "../../protocol/ordering/request.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
 import type { JointService } from "./administration/joint-writes.ts";
 import type { Charges } from "./charges.ts";
-import type { Resource, Service } from "./contract.ts";
+import type { CommandCounter, Resource, Service } from "./contract.ts";
 import { type FoundWork, WorkFinder } from "./found-work.ts";
 import { type Grants, mayDoAll, missingRight, permits } from "./rights/grants.ts";
 import type { ReplicatedState } from "./state.ts";
-import type { ChangedBy, CommandCounter } from "./store-extension.ts";
+import type { ChangedBy } from "./store-extension.ts";
 
 /**
  * An unordered request that reaches this cost before its last command must be ordered, so that it cannot block the

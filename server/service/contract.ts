@@ -6,7 +6,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { MissingRight } from "../../protocol/store/refusal-text.ts";
-import type { CommandCounter, StoreExtension } from "./store-extension.ts";
+import type { StoreExtension } from "./store-extension.ts";
 
 /** The entries of the replicated state by their full names: the name space (one character), then the key. */
 export interface NamedEntries {
@@ -83,6 +83,18 @@ export interface AccessRules {
   explain?(client: Digest, missing: MissingRight): Uint8Array;
 }
 
+/**
+ * @internal The store's count of clients' commands, from level 13 on. It depends only on the command, the batch and the
+ * state, whatever the service that runs the store does (docs/internals/store.md, "Bounds of a batch").
+ */
+export interface CommandCounter {
+  beginBatch(): void;
+  /** Has the service execute a client's command, unless the request or the batch has no room for its work. */
+  execute(service: Pick<Service, "execute">, command: Uint8Array, context: ExecutionContext): Uint8Array;
+  /** The work of that command that its size does not show, in cost units. Null if the store did not get it. */
+  readonly work: number | null;
+}
+
 /** The commands that one client sent in one request. */
 export interface OrderedRequest {
   readonly client: Digest;
@@ -134,6 +146,8 @@ export interface Service extends ServiceHooks, StoreExtension {
    * Answers a command from the last executed state, or returns null if it is not a query. Must not change the state.
    */
   query(command: Uint8Array): Uint8Array | null;
+  /** @internal */
+  readonly commandCounter?: CommandCounter;
 }
 
 /**
@@ -155,7 +169,7 @@ export interface ServiceHooks {
   /**
    * The cost of the last `execute`, like `queryCost`. A client with costly commands waits longer until it is served
    * again, and a leader puts fewer of them into a batch. No result depends on it, so replicas may report different
-   * costs, once the cluster is at level 13.
+   * costs.
    */
   readonly executionCost?: number | undefined;
   /**

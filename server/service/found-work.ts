@@ -6,8 +6,7 @@
  */
 import { SINCE } from "../../protocol/base/levels.ts";
 import { BATCH_WORK_MAX } from "../../protocol/base/limits.ts";
-import type { ExecutionContext, Service } from "./contract.ts";
-import type { CommandCounter } from "./store-extension.ts";
+import type { CommandCounter, ExecutionContext, Service } from "./contract.ts";
 
 /**
  * The work of one unit of a service's own cost. A service counts `RESULTS_PACE` units in a millisecond, so an account's

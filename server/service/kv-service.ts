@@ -25,6 +25,7 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import type {
   AccessRules,
+  CommandCounter,
   ExecutionContext,
   OrderedBatch,
   Resource,
@@ -46,7 +47,7 @@ import { isPlain, PlainCommands } from "./store/plain-commands.ts";
 import { answered, REQUEST_FULL, Refusal, refused } from "./store/refusal.ts";
 import { countDecodable } from "./store/request-size.ts";
 import { WorkMeter } from "./store/work.ts";
-import type { ChangedBy, CommandCounter, RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
+import type { ChangedBy, RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
 import { ValueCache } from "./value-cache.ts";
 
 /** Default size of the cache of encoded answers to `get`. */

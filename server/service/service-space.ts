@@ -5,9 +5,8 @@
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { Malformed } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import type { NamedEntries, ServiceState } from "./contract.ts";
+import type { CommandCounter, NamedEntries, ServiceState } from "./contract.ts";
 import { type ReplicatedState, SERVICE_SPACE, WIDE_SPACE } from "./state.ts";
-import type { CommandCounter } from "./store-extension.ts";
 
 const BEYOND_LATIN1 = /[\u0100-\uffff]/;
 

@@ -23,10 +23,7 @@ import type { StoreHistory } from "./store/contract.ts";
 const LENGTH_KEY = "";
 const CHUNK_BYTES = 16 * 1024;
 
-/**
- * A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. Below
- * level 12, its `onClientsRevoked` is not called, and its first snapshot must not be empty.
- */
+/** A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. */
 export interface SnapshottedService extends Omit<Service, "load"> {
   /** The whole state. After the same batches, every replica must return the same bytes. */
   snapshot(): Uint8Array;

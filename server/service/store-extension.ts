@@ -1,7 +1,6 @@
 /** What the library offers to the key-value service, beyond the interface for every service (contract.ts). */
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
-import type { ExecutionContext, Service } from "./contract.ts";
 import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
@@ -31,18 +30,6 @@ export interface RequestBounds {
   work(): number | null;
 }
 
-/**
- * @internal The store's count of clients' commands, from level 13 on. It depends only on the command, the batch and the
- * state, whatever the service that runs the store does (docs/internals/store.md, "Bounds of a batch").
- */
-export interface CommandCounter {
-  beginBatch(): void;
-  /** Has the service execute a client's command, unless the request or the batch has no room for its work. */
-  execute(service: Pick<Service, "execute">, command: Uint8Array, context: ExecutionContext): Uint8Array;
-  /** The work of that command that its size does not show, in cost units. Null if the store did not get it. */
-  readonly work: number | null;
-}
-
 /** @internal What can change an answer, and change it back: only administrators' statements, or clients too. */
 export type ChangedBy = "statements" | "clients";
 
@@ -64,8 +51,6 @@ export interface StoreExtension {
   joinParties?(parties: PartyClients): SharedStore;
   /** @internal */
   readonly requestBounds?: RequestBounds;
-  /** @internal */
-  readonly commandCounter?: CommandCounter;
   /** @internal Set if the last `query` gave an answer that has no revision, so that it needs a date. */
   readonly queryChangedBy?: ChangedBy | undefined;
   /** Called at most once, before the first batch. */

@@ -8,6 +8,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type {
   AccessRules,
+  CommandCounter,
   ExecutionContext,
   NamedEntries,
   OrderedBatch,
@@ -20,7 +21,7 @@ import type { PartyClients, SharedStore } from "../../server/service/rights/part
 import type { OrderedReply } from "../../server/service/screening.ts";
 import { SERVICE_SPACE } from "../../server/service/state.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "../../server/service/store/contract.ts";
-import type { ChangedBy, CommandCounter, RequestBounds } from "../../server/service/store-extension.ts";
+import type { ChangedBy, RequestBounds } from "../../server/service/store-extension.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 
 /** So few that most restarts find a saved index. */

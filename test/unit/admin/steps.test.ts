@@ -75,7 +75,7 @@ it("a proposal to rotate a replica's key gives the new key the party name of the
 
 it("a proposal to upgrade the protocol level has one step per level", () => {
   const levels = (to?: number) => steps({ type: "upgrade", to }, { level: 3 }).map(({ body }) => decodeUpgrade(body));
-  expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7, 8, 9, 10, 11, 12], [4]]);
+  expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7, 8, 9, 10, 11, 12, 13], [4]]);
   expect(() => levels(3)).toThrow("level 3 is in force");
 });
 

@@ -95,7 +95,8 @@ describe.for([0, 3])("replica %i", (odd) => {
   test("refuses an ordered read that the quorum answers with a large value", async () => {
     const large = says({ type: "noop", payload: new Uint8Array(EARLIER_DECODED_BYTES_MAX + 1) });
     const ask = ({ kv }: Fixture) => kv.service.invokeOrdered(GET);
-    expect(await answered(ask, says(REFUSED), large)).toEqual(expected(1));
+    // The client keeps no large result to compare late replies with.
+    expect(await answered(ask, says(REFUSED), large)).toEqual(expected(odd === 0 ? 1 : 0));
   });
 });
 
