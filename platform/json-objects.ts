@@ -1,4 +1,5 @@
 /** Cuts objects out of streamed JSON, so that a reader needs neither the end of the text nor memory for all of it. */
+import { Pieces } from "./pieces.ts";
 
 const [QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_LIST, CLOSE_LIST] = Buffer.from('"\\{}[]');
 
@@ -15,8 +16,7 @@ export class JsonObjects {
   #inText = false;
   #escapes = false;
   /** The unfinished object; null between objects. */
-  #pieces: Uint8Array[] | null = null;
-  #bytes = 0;
+  #pieces: Pieces | null = null;
 
   /** `depth` is the number of lists and objects around the wanted objects. */
   constructor(depth: number) {
@@ -24,7 +24,7 @@ export class JsonObjects {
   }
 
   get pendingBytes(): number {
-    return this.#bytes;
+    return this.#pieces?.bytes ?? 0;
   }
 
   /** Returns the objects that end in this piece. */
@@ -39,14 +39,14 @@ export class JsonObjects {
       else if (byte === OPEN_OBJECT || byte === OPEN_LIST) {
         if (this.#open++ !== this.#depth || byte === OPEN_LIST) continue;
         this.#keep(piece.subarray(from, at));
-        this.#pieces = [];
+        this.#pieces = new Pieces();
         from = at;
       } else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) {
         if (--this.#open === this.#depth && this.#pieces) {
-          objects.push(Buffer.concat([...this.#pieces, piece.subarray(from, at + 1)]));
+          this.#pieces.push(piece.subarray(from, at + 1));
+          objects.push(this.#pieces.join());
           this.around += "0";
           this.#pieces = null;
-          this.#bytes = 0;
           from = at + 1;
         } else if (this.#open === 0 && this.#depth > 0) {
           this.documents.push(this.around + Buffer.from(piece.subarray(from, at + 1)).toString());
@@ -65,6 +65,5 @@ export class JsonObjects {
       return;
     }
     this.#pieces.push(part);
-    this.#bytes += part.length;
   }
 }

@@ -1,5 +1,6 @@
 /** The framing of gRPC: a flag for compression, four bytes with the length, and the message. */
 import { unzipSync } from "node:zlib";
+import { Pieces } from "../../platform/pieces.ts";
 import { codeOf, EtcdError, status } from "./errors.ts";
 
 const HEAD_BYTES = 5;
@@ -22,8 +23,8 @@ export function frameOf(message: Uint8Array, rest: readonly Uint8Array[] = []): 
 export class FrameReader {
   readonly #bytesMax: number;
   readonly #encoding: string;
-  #chunks: Buffer[] = [];
-  #bytes = 0;
+  /** The start of an incomplete frame. */
+  #held: Pieces | null = null;
   #neededBytes = HEAD_BYTES;
 
   /** `encoding` is the sender's `grpc-encoding`. @throws EtcdError if it is not supported */
@@ -34,13 +35,15 @@ export class FrameReader {
     this.#bytesMax = bytesMax;
   }
 
-  /** Returns the messages that end in this chunk. @throws EtcdError */
-  push(chunk: Buffer): Buffer[] {
-    this.#chunks.push(chunk);
-    this.#bytes += chunk.length;
-    if (this.#bytes < this.#neededBytes) return [];
-    let rest = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
-    const messages: Buffer[] = [];
+  /**
+   * Yields the messages that end in this chunk, one at a time, because each may expand to the largest size. Take all of
+   * them before the next push. @throws EtcdError
+   */
+  *push(chunk: Buffer): Generator<Buffer> {
+    this.#held?.push(chunk);
+    if (this.#held && this.#held.bytes < this.#neededBytes) return;
+    let rest = this.#held?.join() ?? chunk;
+    this.#held = null;
     for (;;) {
       const length = rest.length < HEAD_BYTES ? 0 : rest.readUInt32BE(1);
       if (length > this.#bytesMax) {
@@ -50,12 +53,12 @@ export class FrameReader {
       this.#neededBytes = HEAD_BYTES + length;
       if (rest.length < this.#neededBytes) break;
       const message = rest.subarray(HEAD_BYTES, this.#neededBytes);
-      messages.push(rest[0] === 0 ? message : this.#unpacked(rest.readUInt8(0), message));
+      yield rest[0] === 0 ? message : this.#unpacked(rest.readUInt8(0), message);
       rest = rest.subarray(this.#neededBytes);
     }
-    this.#chunks = rest.length === 0 ? [] : [rest];
-    this.#bytes = rest.length;
-    return messages;
+    if (rest.length === 0) return;
+    this.#held = new Pieces();
+    this.#held.push(rest);
   }
 
   #unpacked(flag: number, message: Buffer): Buffer {

@@ -9,6 +9,7 @@ import { drained } from "./drained.ts";
 import { partsOf } from "./encoded-entries.ts";
 import { clientGone, deadlineExceeded, EtcdError, etcdErrorOf, status } from "./errors.ts";
 import { ENCODINGS, FrameReader, frameOf } from "./grpc-frames.ts";
+import { limitProtobufParts } from "./request-parts.ts";
 import { type Route, type Routes, routeOf } from "./routes.ts";
 
 const HEADERS = { ":status": 200, "content-type": "application/grpc", "grpc-accept-encoding": ENCODINGS.join() };
@@ -96,8 +97,15 @@ class GrpcCall implements Call {
     const outcome = error
       ? { "grpc-status": error.code, "grpc-message": escaped(error.details) }
       : { "grpc-status": status.OK };
-    if (stream.headersSent) stream.once("wantTrailers", () => stream.sendTrailers(outcome)).end();
-    else stream.respond({ ...HEADERS, ...outcome }, { endStream: true });
+    const sendTrailers = (): void => {
+      stream.sendTrailers(outcome);
+      stopRequest(stream);
+    };
+    if (stream.headersSent) stream.once("wantTrailers", sendTrailers).end();
+    else {
+      stream.respond({ ...HEADERS, ...outcome }, { endStream: true });
+      stopRequest(stream);
+    }
     // Discard unread requests; otherwise the stream would never close.
     stream.removeAllListeners("readable").resume();
   }
@@ -138,10 +146,23 @@ class GrpcCall implements Call {
   }
 }
 
+/**
+ * After the status, resets a stream on which the client is still sending, with NO_ERROR (RFC 9113, section 8.1). It
+ * waits for the next pass of the event loop, in which Node.js sends trailers.
+ */
+function stopRequest(stream: ServerHttp2Stream): void {
+  if (stream.readableEnded) return;
+  setImmediate(() => {
+    if (!stream.closed && !stream.state.remoteClose) stream.close();
+  });
+}
+
 function decoded(type: Type, message: Buffer): never {
   try {
+    limitProtobufParts(type, message);
     return type.decode(message) as never;
   } catch (error) {
+    if (error instanceof EtcdError) throw error;
     throw new EtcdError(status.INTERNAL, `grpc: the request is not a valid ${type.name}: ${(error as Error).message}`);
   }
 }

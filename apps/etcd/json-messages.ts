@@ -7,24 +7,36 @@ import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import { partsOf } from "./encoded-entries.ts";
 import { EtcdError, status, tooLarge } from "./errors.ts";
+import { limitJsonParts } from "./request-parts.ts";
 
 /** The size limit of a JSON request. It allows for base64, which adds a third. */
 export const JSON_BYTES_MAX: number = 2 * REQUEST_BYTES_MAX;
+const PIECE_BYTES_MAX = 64 * 1024;
 
 /** Yields each request as soon as it has arrived. An empty body is one empty request. @throws EtcdError */
 export async function* requestsIn(type: Type, body: AsyncIterable<Uint8Array>): AsyncGenerator<never> {
   const objects = new JsonObjects(0);
   let isEmpty = true;
-  for await (const piece of body) {
+  for await (const piece of inSmallPieces(body)) {
     const texts = objects.push(piece);
     if (objects.pendingBytes > JSON_BYTES_MAX) throw tooLarge();
     if (objects.around.replace(/\s/g, "") !== "0".repeat(texts.length)) throw notJson();
     objects.around = "";
     isEmpty &&= texts.length === 0;
-    for (const text of texts) yield messageOf(type, parsed(text.toString()));
+    for (const text of texts) {
+      limitJsonParts(type, text);
+      yield messageOf(type, parsed(text.toString()));
+    }
   }
   if (objects.pendingBytes > 0) throw notJson();
   if (isEmpty) yield messageOf(type, {});
+}
+
+/** One WebSocket message can hold millions of requests, which must not be cut out all at once. */
+async function* inSmallPieces(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const piece of body) {
+    for (let at = 0; at < piece.length; at += PIECE_BYTES_MAX) yield piece.subarray(at, at + PIECE_BYTES_MAX);
+  }
 }
 
 const notJson = (): EtcdError => new EtcdError(status.INVALID_ARGUMENT, "the request body is not a JSON object");

@@ -11,6 +11,7 @@ import { foreignLease, isForeign, type LeaseTime } from "./foreign-leases.ts";
 import type { Header } from "./messages.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
 import { writeRevocation } from "./queue-writes.ts";
+import { UNANSWERED_MAX } from "./request-stream.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
 
 interface LeaseId {
@@ -73,6 +74,7 @@ export class LeaseService {
         const answer = this.#renew(ID, call).catch(fail);
         answers.add(answer);
         void answer.then(() => answers.delete(answer));
+        if (answers.size >= UNANSWERED_MAX) await Promise.all(answers);
       }
       await Promise.all(answers);
     };

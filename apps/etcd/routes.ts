@@ -8,7 +8,8 @@ import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { EtcdError, status } from "./errors.ts";
 import type { Leader } from "./leader.ts";
 import type { Login } from "./login.ts";
-import type { Handler, Services } from "./services.ts";
+import { inTurns } from "./request-stream.ts";
+import type { Handler, Services, StreamHandler } from "./services.ts";
 import type { Store } from "./store.ts";
 import { UNSERVED } from "./unserved.ts";
 
@@ -90,13 +91,14 @@ function guarded(
       answer: (request, call) => counted(call, () => handler.answer(request, call)),
     };
   }
+  const answer: StreamHandler["answer"] = (requests, call) => handler.answer(inTurns(requests, call.signal), call);
   return {
     streams: true,
     answer: (requests, call) =>
       counted(call, () =>
         call.requiresLeader
-          ? leader.during(call.signal, (signal) => handler.answer(requests, { ...call, signal }))
-          : handler.answer(requests, call),
+          ? leader.during(call.signal, (signal) => answer(requests, { ...call, signal }))
+          : answer(requests, call),
       ),
   };
 }

@@ -13,6 +13,7 @@ import { type Bounds, boundsOf, compareBytes } from "./key-range.ts";
 import type { Header, KeyRange, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
+import { UNANSWERED_MAX } from "./request-stream.ts";
 import type { Store } from "./store.ts";
 import type { WatchSlot } from "./watch-connections.ts";
 import { type WatchedChange, Watcher } from "./watcher.ts";
@@ -105,9 +106,11 @@ class Watches {
   }
 
   async serve(requests: AsyncIterable<WatchRequest>): Promise<void> {
+    let count = 0;
     for await (const request of requests) {
       const answer = this.#answerTo(request);
       this.#lastAnswer = this.#lastAnswer.then(answer).catch(this.#fail);
+      if (++count % UNANSWERED_MAX === 0) await this.#lastAnswer;
     }
   }
 

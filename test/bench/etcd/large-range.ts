@@ -97,7 +97,7 @@ function call(session: ClientHttp2Session, name: "Txn" | "Range", message: objec
     };
     stream.on("response", readStatus).on("trailers", readStatus).on("error", reject);
     stream.on("data", (chunk: Buffer) => {
-      answer = frames.push(chunk)[0] ?? answer;
+      for (const received of frames.push(chunk)) answer = received;
     });
     stream.on("end", () => (answer ? resolve(response.decode(answer)) : reject(new Error(`${name}: ${problem}`))));
     stream.end(frameOf(request.encode(message).finish()));

@@ -2,7 +2,7 @@
 /** How the etcd API server speaks HTTP and gRPC: real sockets, a fake clock, and handlers that never answer. */
 import { EventEmitter, once } from "node:events";
 import { Agent, request as httpRequest, type IncomingMessage, type RequestOptions } from "node:http";
-import { type ClientHttp2Stream, connect, type IncomingHttpHeaders } from "node:http2";
+import { type ClientHttp2Stream, connect, constants, type IncomingHttpHeaders } from "node:http2";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { PassThrough } from "node:stream";
 import { json as jsonIn } from "node:stream/consumers";
@@ -20,13 +20,18 @@ import type { Monitoring } from "../../../../apps/etcd/monitoring.ts";
 import type { Route } from "../../../../apps/etcd/routes.ts";
 import type { Handler } from "../../../../apps/etcd/services.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { REQUEST_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { FakeClock } from "../../../unit/client/fake-replicas.ts";
 
 const host = "127.0.0.1";
 const definitions = loadDefinitions();
 const [RANGE, LOCK, WATCH] = ["/etcdserverpb.KV/Range", "/v3lockpb.Lock/Lock", "/etcdserverpb.Watch/Watch"];
+const [TXN, KEEP_ALIVE] = ["/etcdserverpb.KV/Txn", "/etcdserverpb.Lease/LeaseKeepAlive"];
 
-/** Range answers at once. Lock and Watch ignore their signal, and wait until `release` is emitted. */
+/**
+ * Range, Txn and LeaseKeepAlive answer at once. Lock and Watch ignore their signal, and wait until `release` is
+ * emitted.
+ */
 async function serve() {
   const clock = new FakeClock();
   const events = new EventEmitter();
@@ -38,6 +43,13 @@ async function serve() {
     return {};
   };
   const handlers: Record<string, Handler> = {
+    [TXN]: { streams: false, answer: async () => ({}) },
+    [KEEP_ALIVE]: {
+      streams: true,
+      async answer(requests, call) {
+        for await (const _ of requests) await call.send({});
+      },
+    },
     [RANGE]: { streams: false, answer: async () => ({}) },
     [LOCK]: { streams: false, answer: (_, call) => wait(call) },
     [WATCH]: { streams: true, answer: (_, call) => call.send({}).then(async () => void (await wait(call))) },
@@ -124,6 +136,25 @@ describe("a gRPC call of the etcd API", () => {
     const { calls, session } = await serve();
     expect(await statusOf(session().request(grpc(LOCK, timeout)).end(frameOf(EMPTY)))).toBe(code);
     expect(calls).toEqual([]);
+  });
+
+  test.for([
+    ["as its only message", RANGE, EMPTY],
+    ["after a response", KEEP_ALIVE, frameOf(EMPTY)],
+  ] as const)("that is too large %s gets its status, and then ends", async ([, path, before]) => {
+    const client = (await serve()).session();
+    const stream = client.request(grpc(path));
+    const code = statusOf(stream);
+    stream.write(Buffer.concat([before, frameOf(Buffer.alloc(REQUEST_BYTES_MAX + 1))]));
+    await once(stream, "close");
+    expect([await code, stream.rstCode]).toEqual([status.RESOURCE_EXHAUSTED, constants.NGHTTP2_NO_ERROR]);
+    expect(await statusOf(client.request(grpc(RANGE)).end(frameOf(EMPTY)))).toBe(status.OK);
+  });
+
+  test("with a million conditions does not reach its handler", async () => {
+    const conditions = Buffer.alloc(2_000_000, Buffer.from([0x0a, 0]));
+    const stream = (await serve()).session().request(grpc(TXN));
+    expect(await statusOf(stream.end(frameOf(conditions)))).toBe(status.INVALID_ARGUMENT);
   });
 
   test("does not begin if its request arrives after the deadline, and leaves no timer when it is answered", async () => {

@@ -107,14 +107,14 @@ test("the etcd API decodes gRPC frames however the byte stream is split", async 
 
 test("the etcd API's gRPC message size limit also applies after decompression", () => {
   const packed = (bytes: number): Buffer => frameOf(gzipSync(Buffer.alloc(bytes))).fill(1, 0, 1);
-  expect(new FrameReader(100, "gzip").push(packed(100))).toEqual([Buffer.alloc(100)]);
-  expect(() => new FrameReader(100, "gzip").push(packed(101))).toThrow("at most 100 bytes");
-  expect(() => new FrameReader(100).push(frameOf(Buffer.alloc(101)).subarray(0, 5))).toThrow("larger than max");
+  expect([...new FrameReader(100, "gzip").push(packed(100))]).toEqual([Buffer.alloc(100)]);
+  expect(() => [...new FrameReader(100, "gzip").push(packed(101))]).toThrow("at most 100 bytes");
+  expect(() => [...new FrameReader(100).push(frameOf(Buffer.alloc(101)).subarray(0, 5))]).toThrow("larger than max");
 });
 
 test("the etcd API reads a gRPC message that is compressed with deflate", () => {
   const frame = frameOf(deflateSync("text")).fill(1, 0, 1);
-  expect(new FrameReader(100, "deflate").push(frame)).toEqual([Buffer.from("text")]);
+  expect([...new FrameReader(100, "deflate").push(frame)]).toEqual([Buffer.from("text")]);
 });
 
 test.for([
@@ -126,6 +126,6 @@ test.for([
   ["damaged compressed data", "INTERNAL", "gzip", 1, Buffer.from("text")],
   ["too many bytes after decompression", "RESOURCE_EXHAUSTED", "gzip", 1, gzipSync(Buffer.alloc(101))],
 ] as const)("a gRPC message with %s gets the status %s", ([, name, encoding, flag, message]) => {
-  const read = (): Buffer[] => new FrameReader(100, encoding).push(frameOf(message).fill(flag, 0, 1));
+  const read = (): Buffer[] => [...new FrameReader(100, encoding).push(frameOf(message).fill(flag, 0, 1))];
   expect(read).toThrow(expect.objectContaining({ code: status[name] }));
 });
