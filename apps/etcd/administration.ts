@@ -26,18 +26,21 @@ interface Answer {
   readonly header: Header;
 }
 
+/** The URLs of the API servers, for a client that has called this one at `address`. */
+export type ClientUrls = (address: string) => readonly string[];
+
 export class ClusterService {
   readonly #store: Store;
-  readonly #scheme: "http" | "https";
+  readonly #clientUrls: ClientUrls;
 
-  constructor(store: Store, scheme: "http" | "https") {
+  constructor(store: Store, clientUrls: ClientUrls) {
     this.#store = store;
-    this.#scheme = scheme;
+    this.#clientUrls = clientUrls;
   }
 
-  /** Lists only this API server, so that clients that sync endpoints keep using it. */
+  /** All API servers share one member id, so they are one member with several URLs. */
   async memberList(_: unknown, { address }: Call) {
-    const urls = [`${this.#scheme}://${address}`];
+    const urls = this.#clientUrls(address);
     const member = { ID: this.#store.memberId, name: "quorate", peerURLs: urls, clientURLs: urls };
     // As in etcd, this response needs no quorum and has no revision.
     return { header: this.#store.header(0), members: [member] };
@@ -170,7 +173,9 @@ export class AuthService {
     this.#login = login;
   }
 
-  async authStatus(): Promise<Answer & { readonly enabled: boolean; readonly authRevision: number }> {
+  /** As in etcd, it needs no token, but refuses an invalid one. */
+  async authStatus({ token }: Call): Promise<Answer & { readonly enabled: boolean; readonly authRevision: number }> {
+    if (token) this.#login.check(token);
     return { header: await this.#store.newestHeader(), enabled: this.#login.isRequired, authRevision: 1 };
   }
 

@@ -4,6 +4,7 @@
  *
  * Its dependencies are large, so it is a separate bundle, loaded only by `kv etcd` and `kv import --from-etcd`.
  */
+import { once } from "node:events";
 import { Http2ServerRequest, Http2ServerResponse, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { systemClock } from "../../client/base/clock.ts";
@@ -18,24 +19,30 @@ import { JsonServer } from "./json.ts";
 import { Leader } from "./leader.ts";
 import { followPassword, Login, type User } from "./login.ts";
 import { Monitoring } from "./monitoring.ts";
+import { ownUserCheck } from "./own-user.ts";
 import { type AskReplicas, Reports } from "./reports.ts";
 import { routesOf } from "./routes.ts";
 import { servicesOf } from "./services.ts";
 import { Store } from "./store.ts";
+import { listenOnPath } from "./unix-socket.ts";
 
 export { collectLessOften } from "../../platform/garbage-limit.ts";
 export { EtcdClient } from "./client.ts";
 
 export interface ApiServerOptions {
-  readonly host: string;
-  readonly port: number;
+  /** A TCP address, or the absolute path of a Unix socket. */
+  readonly listen: { readonly host: string; readonly port: number } | { readonly path: string };
+  /** Serves other users of this machine even without `user` or a client CA. */
+  readonly allowAnyone?: boolean | undefined;
+  /** What MemberList names. If unset, only this server. */
+  readonly clientUrls?: readonly string[] | undefined;
   /** Opens another connection with the same client key; the API server closes it on shutdown. */
   readonly connect: () => Promise<Kv<unknown>>;
   readonly ask: AskReplicas;
   /** If unset, MoveLeader is refused. */
   readonly moveLeader?: MoveLeader | undefined;
   readonly tls?: TlsFiles | undefined;
-  /** If unset, every caller is served. */
+  /** If unset, no call needs a login. */
   readonly user?: User | undefined;
   /** Reads `user` again, so that a new password needs no restart. */
   readonly readUser?: (() => User) | undefined;
@@ -55,36 +62,46 @@ const QUIET_MS = 10_000;
 
 /** Closing the API server leaves `kv` open. @throws Error if the address cannot be used; QuorateError */
 export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Promise<ApiServer> {
-  const { host, port, tls, ask, warn } = options;
+  const { listen, tls, ask, warn, moveLeader } = options;
+  const isPrivate = !options.allowAnyone && !options.user && tls?.ca === undefined;
+  const isUnix = "path" in listen;
+  // The mode of a Unix socket does this check.
+  const admits = isPrivate && !isUnix ? ownUserCheck(warn) : async () => true;
   const clock = systemClock();
   const store = new Store(kv, options.connect, clock, warn);
   await store.compaction.firstRevision();
-  const scheme = tls ? "https" : "http";
+  const scheme = `${isUnix ? "unix" : "http"}${tls ? "s" : ""}`;
   const sockets = new Set<Socket>();
   let accept: (socket: Socket) => void = () => undefined;
   const track = (socket: Socket): void => {
     sockets.add(socket);
-    socket.once("close", () => sockets.delete(socket));
+    socket.on("error", () => socket.destroy()).once("close", () => sockets.delete(socket));
   };
-  const onConnection = (socket: Socket): void => {
+  const onSecure = (socket: Socket): void => {
     track(socket);
-    socket.on("error", () => socket.destroy());
-    socket.setKeepAlive(true, QUIET_MS);
     accept(socket);
   };
-  const listener = tls ? tlsServer(tls, onConnection, warn) : createServer({ noDelay: true }, onConnection);
-  // `close` would otherwise wait for connections that have not finished their handshake.
-  if (tls) listener.on("connection", track);
-  limitConnections(listener, warn);
-  await new Promise<void>((resolve, reject) => {
-    listener.once("error", reject);
-    listener.listen({ host, port }, resolve);
+  const secure = tls && tlsServer(tls, onSecure, warn);
+  // Nothing is read from a peer before it is admitted, not even a TLS handshake.
+  const tcp = { pauseOnConnect: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: QUIET_MS };
+  const listener = createServer(tcp, async (socket) => {
+    track(socket);
+    if (!(await admits(socket)) || socket.destroyed) socket.destroy();
+    else if (secure) secure.emit("connection", socket);
+    else accept(socket.resume());
   });
-  const address = addressText(listener.address() as AddressInfo);
+  limitConnections(listener, warn);
+  if (isUnix) await listenOnPath(listener, listen.path, { isPrivate });
+  else await once(listener.listen(listen), "listening");
+  // Node.js reports a failed accept here, and goes on listening.
+  listener.on("error", () => undefined);
+  const address = isUnix ? listen.path : addressText(listener.address() as AddressInfo);
   const reports = new Reports(ask);
   const leader = new Leader(store, clock);
   const login = new Login(options.user);
-  const routes = routesOf(servicesOf(store, scheme, reports, login, options.moveLeader), leader, store, login);
+  const clientUrls = (called: string): readonly string[] =>
+    options.clientUrls ?? [`${scheme}://${isUnix ? address : called}`];
+  const routes = routesOf(servicesOf({ store, clock, reports, login, clientUrls, moveLeader }), leader, store, login);
   const grpc = grpcListener(routes, address, clock);
   const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address, clock);
   const http1 = http1Server(json);

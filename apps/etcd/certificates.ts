@@ -12,12 +12,15 @@ export interface TlsFiles {
   readonly ca?: string | undefined;
 }
 
-/** @throws Error if the files cannot be used now. Later failures warn once, and keep the last good files in use. */
+/**
+ * It does not listen, but serves the sockets that are emitted as its `connection`.
+ * @throws Error if the files cannot be used now. Later failures warn once, and keep the last good files in use.
+ */
 export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, warn: (text: string) => void): Server {
   let used = contentOf(files);
   let warned = "";
   const clients = files.ca === undefined ? {} : { requestCert: true, rejectUnauthorized: true };
-  const server = createServer({ ...used, ...clients, ALPNProtocols: ["h2", "http/1.1"], noDelay: true }, accept);
+  const server = createServer({ ...used, ...clients, ALPNProtocols: ["h2", "http/1.1"] }, accept);
   server.on("tlsClientError", refusalLogger(warn));
   server.on("tlsClientError", ({ code }: NodeJS.ErrnoException, socket) => {
     // Node.js only reports the timeout, so a peer without a certificate would keep its connection forever.

@@ -29,7 +29,13 @@ interface Counts {
 /** Routes by gRPC path, such as `/etcdserverpb.KV/Range`. */
 export type Routes = ReadonlyMap<string, Route>;
 
-const WITHOUT_TOKEN = ["/etcdserverpb.Auth/Authenticate", "/grpc.health.v1.Health/Check"];
+const WITHOUT_TOKEN = [
+  "/etcdserverpb.Auth/Authenticate",
+  "/etcdserverpb.Auth/AuthStatus",
+  "/grpc.health.v1.Health/Check",
+  "/grpc.health.v1.Health/List",
+  "/grpc.health.v1.Health/Watch",
+];
 
 export function routesOf(services: Services, leader: Leader, store: Store, login: Login): Routes {
   const definitions = loadDefinitions();

@@ -1,6 +1,8 @@
 /** The calls that the API server serves, each with its handler (docs/reference/etcd.md). */
-import { AuthService, ClusterService, MaintenanceService, type MoveLeader } from "./administration.ts";
+import type { Clock } from "../../client/base/ports.ts";
+import { AuthService, type ClientUrls, ClusterService, MaintenanceService, type MoveLeader } from "./administration.ts";
 import type { Call, StreamCall } from "./calls.ts";
+import { HealthService } from "./health-service.ts";
 import { KvService } from "./kv-service.ts";
 import { LeaseService } from "./lease-service.ts";
 import { ElectionService, LockService } from "./lock-services.ts";
@@ -29,22 +31,24 @@ export type Services = Readonly<Record<string, Readonly<Record<string, Handler>>
 const unary = (answer: Unary): Handler => ({ streams: false, answer });
 const streaming = (answer: Streaming): Handler => ({ streams: true, answer });
 
-const SERVING = 1;
+interface ServiceParts {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly reports: Reports;
+  readonly login: Login;
+  readonly clientUrls: ClientUrls;
+  readonly moveLeader?: MoveLeader | undefined;
+}
 
-export function servicesOf(
-  store: Store,
-  scheme: "http" | "https",
-  reports: Reports,
-  login: Login,
-  move?: MoveLeader,
-): Services {
+export function servicesOf({ store, clock, reports, login, clientUrls, moveLeader }: ServiceParts): Services {
   const kv = new KvService(store);
   const lease = new LeaseService(store);
-  const cluster = new ClusterService(store, scheme);
-  const maintenance = new MaintenanceService(store, reports, move);
+  const cluster = new ClusterService(store, clientUrls);
+  const maintenance = new MaintenanceService(store, reports, moveLeader);
   const auth = new AuthService(store, login);
   const lock = new LockService(store);
   const election = new ElectionService(store);
+  const health = new HealthService(store, clock);
   return {
     "etcdserverpb.KV": {
       Range: unary((request, call) => kv.range(request, call)),
@@ -76,7 +80,7 @@ export function servicesOf(
       MoveLeader: unary((request) => maintenance.moveLeader(request)),
     },
     "etcdserverpb.Auth": {
-      AuthStatus: unary(() => auth.authStatus()),
+      AuthStatus: unary((_, call) => auth.authStatus(call)),
       Authenticate: unary((request) => auth.authenticate(request)),
       UserList: unary(() => auth.emptyList()),
       RoleList: unary(() => auth.emptyList()),
@@ -93,10 +97,9 @@ export function servicesOf(
       Resign: unary((request, call) => election.resign(request, call)),
     },
     "grpc.health.v1.Health": {
-      Check: unary(async () => {
-        await store.history();
-        return { status: SERVING };
-      }),
+      Check: unary((request) => health.check(request)),
+      List: unary(() => health.list()),
+      Watch: streaming((requests, call) => health.watch(requests, call)),
     },
   };
 }

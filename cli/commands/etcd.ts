@@ -1,6 +1,6 @@
 /**
- * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access needs a check, because every
- * program that gets in has all rights of its key.
+ * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Other users and machines need a check,
+ * because every program that gets in has all rights of its key.
  */
 
 import { readFileSync, statSync } from "node:fs";
@@ -16,8 +16,8 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_SUPPORTED_MIN } from "../../protocol/base/levels.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
+import { type ListenAddress, parseClientUrls, parseListenAddress } from "../input/etcd-addresses.ts";
 import { chooseCluster, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
-import { type Address, addressParser } from "../input/hosts.ts";
 import { governed } from "../proposal/connection.ts";
 import { usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
@@ -33,7 +33,8 @@ const REPORT_MS = 5_000;
 type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn" | "moveLeader">;
 
 interface EtcdOptions {
-  readonly listen: Address;
+  readonly listen: ListenAddress;
+  readonly advertiseClientUrls?: readonly string[];
   readonly allowRemote?: true;
   readonly allowAnyone?: true;
   readonly passwordFile?: string;
@@ -48,15 +49,20 @@ export function etcdCommand(io: Io): Command {
   return new Command("etcd")
     .description("serve the etcd API on this machine, for existing etcd clients")
     .addOption(
-      new Option("--listen <host:port>", "address to listen on for etcd clients")
-        .argParser(addressParser("127.0.0.1:2379"))
+      new Option("--listen <address>", "HOST:PORT or unix:PATH to listen on for etcd clients")
+        .argParser(parseListenAddress)
         .default({ host: "127.0.0.1", port: 2379 }, "127.0.0.1:2379"),
+    )
+    .option(
+      "--advertise-client-urls <urls>",
+      "comma-separated URLs of this and the other API servers, for clients that synchronize their endpoints",
+      parseClientUrls,
     )
     .option(
       "--allow-remote",
       "allow an address that other machines can reach; needs --password-file or --tls-client-ca",
     )
-    .option("--allow-anyone", "with --allow-remote: serve every caller, without a password or a client certificate")
+    .option("--allow-anyone", "serve every caller, also other users, without a password or a client certificate")
     .option("--password-file <file>", "require the password in this file, of at least 16 characters")
     .option("--user <name>", "with --password-file: the user name (default: root)")
     .option("--tls-cert <file>", "serve TLS with this certificate (PEM)")
@@ -68,10 +74,11 @@ export function etcdCommand(io: Io): Command {
         notes:
           "etcd clients connect to this address as they would to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
           "Responses are verified against several replicas, so they are correct even if some replicas lie. Every etcd client gets all\n" +
-          "rights of this command's client key. Without --password-file or --tls-client-ca, so does every user of this machine, and\n" +
-          "a login fails as in an etcd without authentication. With --admin-key, any client that gets in can also move the\n" +
-          "leader (etcdctl move-leader ID); the keys are used for nothing else. The command runs until Ctrl-C.",
-        examples: ["kv etcd", "kv etcd --listen 127.0.0.1:12379"],
+          "rights of this command's client key. Without --password-file, --tls-client-ca or --allow-anyone, only your own user is\n" +
+          "served; on systems other than Linux, that takes a Unix socket. Without --password-file, a login fails as in an etcd\n" +
+          "without authentication. With --admin-key, any client that gets in can also move the leader\n" +
+          "(etcdctl move-leader ID); the keys are used for nothing else. The command runs until Ctrl-C.",
+        examples: ["kv etcd", "kv etcd --listen 127.0.0.1:12379", "kv etcd --listen unix:etcd.sock"],
       }),
     )
     .action(async (options: EtcdOptions, command: Command) => {
@@ -97,7 +104,7 @@ export function listenOptions(options: EtcdOptions): ListenOptions {
   const isGuarded = passwordFile !== undefined || tlsClientCa !== undefined;
   if (allowAnyone && isGuarded)
     throw usageError("--allow-anyone cannot be used with --password-file or --tls-client-ca");
-  if (!isLoopback(listen.host) && !(allowRemote && (isGuarded || allowAnyone))) {
+  if ("host" in listen && !isLoopback(listen.host) && !(allowRemote && (isGuarded || allowAnyone))) {
     const risk = "whoever gets in has all rights of this client's key";
     const todo = "use --allow-remote with --password-file or --tls-client-ca, or with --allow-anyone to check nobody";
     throw usageError(`${listen.host} is not a loopback address, and ${risk}; ${todo}`);
@@ -108,7 +115,8 @@ export function listenOptions(options: EtcdOptions): ListenOptions {
   const readUser = passwordFile === undefined ? undefined : () => userOf(user, passwordFile);
   // A pipe delivers the password once.
   const isOnce = passwordFile !== undefined && statSync(passwordFile, { throwIfNoEntry: false })?.isFile() === false;
-  const plain = { ...listen, user: readUser?.(), readUser: isOnce ? undefined : readUser };
+  const login = { user: readUser?.(), readUser: isOnce ? undefined : readUser };
+  const plain = { listen, allowAnyone, clientUrls: options.advertiseClientUrls, ...login };
   if (tlsCert === undefined && tlsKey === undefined && tlsClientCa === undefined) return plain;
   if (tlsCert === undefined || tlsKey === undefined) throw usageError("TLS needs both --tls-cert and --tls-key");
   return { ...plain, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
@@ -159,27 +167,28 @@ async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
   );
 }
 
-/** Runs until a signal. @throws QuorateError LEVEL_TOO_LOW, PORT_IN_USE */
+/** Runs until a signal. @throws QuorateError LEVEL_TOO_LOW, PORT_IN_USE, CONFIG_INVALID */
 async function serve(kv: BytesKv, options: ApiServerOptions, io: Io, asked: AbortSignal): Promise<void> {
   if ((await kv.level()) < LEVEL_SUPPORTED_MIN) throw levelTooLow(LEVEL_SUPPORTED_MIN);
   const { serveEtcd, collectLessOften } = await loadEtcd();
   collectLessOften();
   const apiServer = await serveEtcd(kv, options).catch((error: unknown) => {
-    throw listenError(error, options);
+    throw listenError(error, options.listen);
   });
   await writeOut(io, `ready ${apiServer.url}\n`);
   await whenAsked(asked);
   await apiServer.close();
 }
 
-function listenError(error: unknown, { host, port }: Address): unknown {
+function listenError(error: unknown, listen: ListenAddress): unknown {
   const { code = "", message } = error as NodeJS.ErrnoException;
   if (/^ERR_(OSSL|TLS|CRYPTO)/.test(code)) {
     const files =
       "the files given to --tls-cert, --tls-key and --tls-client-ca must be PEM, and the key must belong to the certificate";
     return usageError(`TLS cannot start: ${files} (${message})`);
   }
-  if (code !== "EADDRINUSE") return error;
+  if (code !== "EADDRINUSE" || "path" in listen) return error;
+  const { host, port } = listen;
   const todo = "is etcd running here? choose another address with --listen";
   return new QuorateError("PORT_IN_USE", `port ${port} on ${host} is in use; ${todo}`, { host, port });
 }

@@ -243,6 +243,8 @@ package grpc.health.v1;
 
 service Health {
   rpc Check(HealthCheckRequest) returns (HealthCheckResponse);
+  rpc List(HealthListRequest) returns (HealthListResponse);
+  rpc Watch(HealthCheckRequest) returns (stream HealthCheckResponse);
 }
 
 message HealthCheckRequest {
@@ -252,5 +254,11 @@ message HealthCheckRequest {
 message HealthCheckResponse {
   enum ServingStatus { UNKNOWN = 0; SERVING = 1; NOT_SERVING = 2; SERVICE_UNKNOWN = 3; }
   ServingStatus status = 1;
+}
+
+message HealthListRequest {}
+
+message HealthListResponse {
+  map<string, HealthCheckResponse> statuses = 1;
 }
 `;

@@ -353,4 +353,22 @@ export const BUGS: readonly Mutation[] = [
     find: "Math.max(slot.refusedUntilMs, nextConnectMs)",
     replace: "slot.refusedUntilMs",
   },
+  {
+    name: "etcd-api-serves-other-users",
+    breaks: "authorization",
+    rule: "decision 129: without a password or client CA, kv etcd serves only its own user",
+    foundBy: "test/component/apps/etcd/api-server.test.ts",
+    file: "apps/etcd/own-user.ts",
+    find: "if (uid === own) return true;",
+    replace: "if (uid !== null) return true;",
+  },
+  {
+    name: "reset-connection-takes-a-later-owner",
+    breaks: "authorization",
+    rule: "decision 129: a socket proves the user of its own connection only",
+    foundBy: "test/component/platform/socket-owners.test.ts",
+    file: "platform/socket-owners.ts",
+    find: "(await isConnected(socket)) ? uid : null",
+    replace: "uid",
+  },
 ];

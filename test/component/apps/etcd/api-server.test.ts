@@ -2,13 +2,15 @@
 /** Who may connect to the etcd API (docs/guides/etcd-api.md), on real sockets over fake replicas. */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, linkSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { request } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, Socket } from "node:net";
 import { join } from "node:path";
+import { json } from "node:stream/consumers";
 import { Client, credentials } from "@grpc/grpc-js";
-import { expect, onTestFinished, test } from "vitest";
-import { type ApiServer, serveEtcd } from "../../../../apps/etcd/api-server.ts";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { type ApiServer, type ApiServerOptions, serveEtcd } from "../../../../apps/etcd/api-server.ts";
 import { type TlsFiles, tlsServer } from "../../../../apps/etcd/certificates.ts";
 import { status } from "../../../../apps/etcd/errors.ts";
 import { frameOf } from "../../../../apps/etcd/grpc-frames.ts";
@@ -32,14 +34,13 @@ function issueCertificate(): TlsFiles {
   return { cert: join(cwd, "cert"), key: join(cwd, "key") };
 }
 
-async function serve(tls?: TlsFiles, user?: User): Promise<ApiServer> {
+async function serve(tls?: TlsFiles, user?: User, more: Partial<ApiServerOptions> = {}): Promise<ApiServer> {
   const clock = systemClock();
   const kv = await opened(serviceCluster(clock).cluster, clock);
-  const server = await serveEtcd(kv, { host, port: 0, tls, user, warn, connect: async () => kv, ask: async () => [] });
-  onTestFinished(async () => {
-    await server.close();
-    await kv.close();
-  });
+  onTestFinished(() => kv.close());
+  const parts = { warn, connect: async () => kv, ask: async () => [] };
+  const server = await serveEtcd(kv, { listen: { host, port: 0 }, tls, user, ...parts, ...more });
+  onTestFinished(() => server.close());
   return server;
 }
 
@@ -120,6 +121,106 @@ test("with a password, the etcd API serves only calls that have its token, which
   expect(await listMembers(secure, tls)).toBe(status.INVALID_ARGUMENT);
   expect(await listMembers(secure, tls, { token: "other" })).toBe(status.UNAUTHENTICATED);
   expect(await listMembers(secure, tls, { token })).toBe(status.OK);
+});
+
+test("with a password, AuthStatus and the health service need no token, but AuthStatus refuses a wrong one", async () => {
+  const tls = issueCertificate();
+  const [plain, secure] = [await serve(undefined, USER), await serve(tls, USER)];
+  expect(JSON.parse((await post(plain, "auth/status", {})).text)).toMatchObject({ enabled: true });
+  expect((await post(plain, "auth/status", {}, { authorization: "other" })).status).toBe(401);
+  for (const call of ["Check", "List"])
+    expect(await listMembers(secure, tls, { ":path": `/grpc.health.v1.Health/${call}` })).toBe(status.OK);
+  const watch = { ":path": "/grpc.health.v1.Health/Watch", "grpc-timeout": "1m" };
+  expect(await listMembers(secure, tls, watch)).toBe(status.DEADLINE_EXCEEDED);
+});
+
+test("MemberList names the URLs of --advertise-client-urls", async () => {
+  const advertiseClientUrls = ["http://127.0.0.1:2379", "http://127.0.0.1:2381"];
+  const server = await serve(undefined, undefined, listenOptions({ listen: { host, port: 0 }, advertiseClientUrls }));
+  const { members } = JSON.parse((await post(server, "cluster/member/list", {})).text);
+  expect(members).toMatchObject([{ clientURLs: advertiseClientUrls }]);
+});
+
+describe.runIf(process.platform === "linux")("another user of the machine", () => {
+  const own = process.geteuid?.() ?? 0;
+  /** The server takes itself for another user than this process. */
+  function serveAsOther(...options: Parameters<typeof serve>): Promise<ApiServer> {
+    const uid = vi.spyOn(process as { geteuid(): number }, "geteuid").mockReturnValue(own + 1);
+    return serve(...options).finally(() => uid.mockRestore());
+  }
+
+  test("is refused by default, with one line in the log", async () => {
+    const logged: string[] = [];
+    const server = await serveAsOther(undefined, undefined, { warn: (text) => logged.push(text) });
+    for (const path of ["kv/put", "kv/range"]) await expect(post(server, path, { key: btoa("a") })).rejects.toThrow();
+    expect(logged).toEqual([expect.stringMatching(`^refused a connection of uid ${own} .*--allow-anyone`)]);
+  });
+
+  test("is refused with TLS alone, and served with a client certificate", async () => {
+    const tls = issueCertificate();
+    await expect(listMembers(await serveAsOther(tls), tls)).rejects.toThrow();
+    const { url } = await serveAsOther({ ...tls, ca: tls.cert });
+    const [cert, key] = [readFileSync(tls.cert), readFileSync(tls.key)];
+    const session = connectHttp2(url, { ca: cert, cert, key }).on("error", () => undefined);
+    onTestFinished(() => session.destroy());
+    expect((await once(session.request({ ":path": "/livez" }).resume(), "response"))[0][":status"]).toBe(200);
+  });
+
+  test("is served with a password, or with --allow-anyone", async () => {
+    expect((await post(await serveAsOther(undefined, USER), "auth/authenticate", USER)).status).toBe(200);
+    const anyone = listenOptions({ listen: { host, port: 0 }, allowAnyone: true });
+    expect((await post(await serveAsOther(undefined, undefined, anyone), "kv/range", { key: "YQ" })).status).toBe(200);
+  });
+});
+
+describe("the etcd API on a Unix socket", () => {
+  const newPath = (): string => join(temporaryFolder(), "etcd.sock");
+  const serveAt = (path: string, more: Partial<ApiServerOptions> = {}): Promise<ApiServer> =>
+    serve(undefined, undefined, { listen: { path }, ...more });
+  async function membersAt(socketPath: string): Promise<unknown> {
+    const options = { socketPath, method: "POST", path: "/v3/cluster/member/list", headers: { host: "localhost:80" } };
+    return json((await once(request(options).end(), "response"))[0]);
+  }
+
+  test("lists the socket as its URL, and removes it when it stops", async () => {
+    const path = newPath();
+    const server = await serveAt(path);
+    expect(server.url).toBe(`unix://${path}`);
+    expect(await membersAt(path)).toMatchObject({ members: [{ clientURLs: [server.url] }] });
+    await server.close();
+    expect(existsSync(path)).toBe(false);
+  });
+
+  test.for([
+    ["by default", {}, 0o600],
+    ["with a password", { user: USER }, 0o666],
+    ["with --allow-anyone", { allowAnyone: true }, 0o666],
+  ] as const)("has the right mode %s, and leaves the umask as it was", async ([, more, mode]) => {
+    const [path, umask] = [newPath(), process.umask(0)];
+    onTestFinished(() => void process.umask(umask));
+    await serveAt(path, more);
+    expect([statSync(path).mode & 0o777, process.umask(umask)]).toEqual([mode, 0]);
+  });
+
+  test("replaces a socket on which nobody listens, but not one that is in use", async () => {
+    const [first, stale] = [newPath(), newPath()];
+    const server = await serveAt(first);
+    await expect(serveAt(first)).rejects.toMatchObject({ code: "PORT_IN_USE" });
+    expect(await membersAt(first)).toHaveProperty("members");
+    linkSync(first, stale);
+    await server.close();
+    await serveAt(stale);
+    expect(await membersAt(stale)).toHaveProperty("members");
+  });
+
+  test("refuses another kind of file, a missing directory and a long path", async () => {
+    const path = newPath();
+    await expect(serveAt(join(path, "etcd.sock"))).rejects.toThrow("no such file or directory");
+    await expect(serveAt(path + "x".repeat(110))).rejects.toThrow("only about 100 bytes");
+    writeFileSync(path, "kept");
+    await expect(serveAt(path)).rejects.toThrow("is not a socket");
+    expect(readFileSync(path, "utf8")).toBe("kept");
+  });
 });
 
 test.for([

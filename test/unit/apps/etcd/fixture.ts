@@ -85,7 +85,8 @@ export async function startApiServer(
   const reports = new Reports(async () => reported);
   const leader = new Leader(store, clock);
   const login = new Login();
-  const routes = routesOf(servicesOf(store, "http", reports, login), leader, store, login);
+  const clientUrls = (address: string): string[] => [`http://${address}`];
+  const routes = routesOf(servicesOf({ store, clock, reports, login, clientUrls }), leader, store, login);
   const monitoring = new Monitoring({ store, reports, leader, routes });
   const handlerOf = (path: string) => routeOf(routes, `/${path}`);
   return {
