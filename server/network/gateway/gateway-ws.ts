@@ -2,10 +2,12 @@
  * A WebSocket server (carrier.ts) on ws and node:http. It bounds what the sessions cannot see: unfinished messages,
  * fragments, pings and pongs, and whatever arrives after a connection's end.
  */
+
 import { createServer, type IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { type WebSocket, WebSocketServer } from "ws";
 import { shouldUpgradeCallback } from "../../../platform/websocket-upgrade.ts";
+import { CLIENT_FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { listening } from "../base/listening.ts";
 import type { Carrier, GatewayServer, GatewayServerOptions, Receiver } from "./carrier.ts";
 import type { Pem } from "./certificate.ts";
@@ -25,8 +27,12 @@ const JOINED_BYTES_MAX = 16 * 1024;
 const FINAL_BINARY = 0x82;
 const SHORT_BYTES_MAX = 125;
 const HEADER_BYTES_MAX = 4;
-/** Chromium divides a message of 1.5 MiB into up to about 70. Each takes heap, even if it has one byte. */
-const FRAGMENTS_MAX = 256;
+/** What Go's gorilla/websocket sends by default. Chromium's fragments are larger. */
+const FRAGMENT_BYTES = 4 * 1024;
+/**
+ * Enough for the largest message and an empty last fragment. Each takes heap and time, even if it has one byte.
+ */
+export const FRAGMENTS_MAX: number = Math.ceil(CLIENT_FRAME_BYTES_MAX / FRAGMENT_BYTES) + 1;
 /** Pings and pongs between two checks for idle connections. */
 const CONTROL_FRAMES_MAX = 64;
 

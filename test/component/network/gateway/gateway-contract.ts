@@ -10,7 +10,7 @@ import type { Transport } from "../../../../client/base/ports.ts";
 import { encrypting } from "../../../../client/transports/encryption.ts";
 import { type Digest, latin1, sameBytes } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
-import { LINKS_PER_ANSWER_MAX } from "../../../../protocol/base/limits.ts";
+import { ENVELOPE_BYTES_MAX, LINKS_PER_ANSWER_MAX, REQUEST_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
 import {
   clientIdOf,
@@ -35,6 +35,7 @@ import type { ClientConnection, Gateway, GatewayEvents } from "../../../../serve
 import { PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
 import type { GatewayLimits } from "../../../../server/network/gateway/client-sessions.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { FRAGMENTS_MAX } from "../../../../server/network/gateway/gateway-ws.ts";
 import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { freeBasePort } from "../../../support/ports.ts";
 import { fakeTimers } from "../../../support/virtual-time.ts";
@@ -582,6 +583,21 @@ export function gatewayContract(
       expect(gateway.connections).toBe(2);
     });
 
+    test("accepts the largest request in WebSocket fragments of 4 KiB", async () => {
+      const client = await login(1);
+      const send = (data: Uint8Array, fin: boolean): void =>
+        WebSocket.prototype.send.call(client.socket, data, { fin });
+      const sendRaw = (bytes: Uint8Array): void => {
+        for (let at = 0; at < bytes.length; at += 4_096) send(bytes.subarray(at, at + 4_096), false);
+        send(new Uint8Array(), true);
+      };
+      Object.assign(client, { sendRaw }).socket.send(
+        request("a".repeat(REQUEST_BYTES_MAX), "e".repeat(ENVELOPE_BYTES_MAX)),
+      );
+      await until(() => server.requests.length + server.faults.length > 0, "the request");
+      expect([server.codes(), server.requests[0]?.request.length]).toEqual([[], REQUEST_BYTES_MAX]);
+    });
+
     test("reassembles a fragmented request, and disconnects on too many or nested fragments", async () => {
       const [good, endless, nested] = [await login(1), await login(2), await login(3)];
       const texts = ["a".repeat(40_000), "b".repeat(2 * PART_BYTES - request("").length)];
@@ -718,7 +734,7 @@ export function gatewayContract(
         const stranger = new Client(gateway.port, "/", null, ca);
         clients.push(stranger);
         await stranger.hello();
-        for (let count = 0; count < 300; count++) send(stranger.socket);
+        for (let count = 0; count <= FRAGMENTS_MAX; count++) send(stranger.socket);
         expect(await firstFault()).toBe(fault);
       });
 
