@@ -1,4 +1,5 @@
 /** Several watches of one client share streams of changes (docs/internals/store.md, "Watches"). */
+
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { QuorumNews } from "../../../../client/base/quorum-news.ts";
@@ -6,6 +7,7 @@ import { Feed } from "../../../../client/watch/feed.ts";
 import { groupsOf, type Watch } from "../../../../client/watch/groups.ts";
 import { Routes } from "../../../../client/watch/routes.ts";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { WATCH_RANGES_MAX } from "../../../../protocol/base/limits.ts";
 import { connected, errorOf, type Fixture } from "../fixture.ts";
 import { WatchedStore } from "./watched-store.ts";
 
@@ -37,6 +39,20 @@ const served = (store: WatchedStore): string[] =>
     .map(({ command }) => command.ranges.map(({ from }) => latin1(from)).join(" "));
 
 describe("watches of one client", () => {
+  test("fail with BUSY beyond the limit, until one of them ends", async () => {
+    const { clock, kv, store } = await watched();
+    const stop = new AbortController();
+    reader(kv.watch({ prefix: "a", signal: stop.signal }));
+    for (let count = 1; count < WATCH_RANGES_MAX; count++) reader(kv.watch({ prefix: "a" }));
+    await clock.advance(100);
+    expect(await errorOf(clock, kv.watch({ prefix: "b" }).next())).toMatchObject({ code: "BUSY" });
+    stop.abort();
+    await clock.advance(100);
+    reader(kv.watch({ prefix: "b" }));
+    await clock.advance(100);
+    expect(served(store).join(" ")).toContain("b");
+  });
+
   test("share one stream from the replicas if they start together, and request equal key ranges only once", async () => {
     const { clock, kv, store } = await watched();
     const a = reader(kv.watch({ prefix: "a" }));
