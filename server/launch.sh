@@ -55,7 +55,7 @@ heap=${QUORATE_HEAP_MIB:-$(((share - 256) * 3 / 4))}
 # Whoever gives node an option for it has chosen already.
 case ${QUORATE_HEAP_MIB:+chosen}$NODE_OPTIONS in
   chosen*) ;;
-  *max[-_]old[-_]space[-_]size*) heap= ;;
+  *max[-_]old[-_]space[-_]size* | *max[-_]heap[-_]size*) heap= ;;
 esac
 
 # The replica keeps the whole process within this. A heap that was chosen, or is at its minimum, may need more than the
@@ -69,6 +69,21 @@ case $(ulimit -H -n) in '' | ?????* | unlimited) ;; *) ulimit -n 65536 2>/dev/nu
 # V8 counts the buffers of requests and values as part of its heap. The heap of a replica with few keys is small, so
 # 20 MiB of large values would start a full garbage collection. With --initial-old-space-size, V8 starts none before the
 # heap and the buffers have 48 MiB. Under load, Node.js would let the young generation grow to 64 MiB, and keep as
-# much in dead buffers. With a heap given as a percentage, replica/heap.ts assumes that default.
-case $NODE_OPTIONS in *semi[-_]space[-_]size* | *size[-_]percentage*) young= ;; *) young=--max-semi-space-size=16 ;; esac
-exec node ${heap:+--max-old-space-size=$heap} $young --initial-old-space-size=48 "$0" "$@"
+# much in dead buffers.
+young=--max-semi-space-size=16
+case $NODE_OPTIONS in *semi[-_]space[-_]size*) young= ;; esac
+# V8 aborts if it is given the sizes of the whole heap and of both generations.
+whole=
+case ${QUORATE_HEAP_MIB:+chosen}$NODE_OPTIONS in
+  chosen*max[-_]heap[-_]size*) whole=--max-heap-size=0 ;;
+  *max[-_]heap[-_]size*)
+    case ${young:-young}$NODE_OPTIONS in young*max[-_]old[-_]space[-_]size*)
+      echo "kv-server: NODE_OPTIONS: --max-heap-size cannot be combined with both --max-old-space-size and" \
+        "--max-semi-space-size; remove one of them [CONFIG_INVALID]" >&2
+      exit 2
+      ;;
+    esac
+    young=
+    ;;
+esac
+exec node $whole ${heap:+--max-old-space-size=$heap} $young --initial-old-space-size=48 "$0" "$@"

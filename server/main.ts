@@ -10,6 +10,7 @@
 
 import { Command, CommanderError } from "commander";
 import { collectLessOften } from "../platform/garbage-limit.ts";
+import { heapOptionBytes } from "../platform/heap-limit.ts";
 import { addSources } from "../platform/stack-sources.ts";
 import { systemCause } from "../platform/system-cause.ts";
 import { BUILD, versionText } from "../platform/version.ts";
@@ -26,7 +27,6 @@ import { exitCodeOf } from "./process/exit-code.ts";
 import { refuseOtherData } from "./process/founded-with.ts";
 import { checkOriginFile } from "./process/origin-file.ts";
 import { probe } from "./process/probe.ts";
-import { heapOptionBytes } from "./replica/heap.ts";
 import { memoryFor } from "./replica/process-memory.ts";
 import { kvService } from "./service/kv-service.ts";
 

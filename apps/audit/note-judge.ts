@@ -2,6 +2,7 @@
  * Checks notes against the changes of a replay (protocol section 12, "Audit"). It is pure, and shares only the tree
  * hashes with the signer. It keeps one record for each key in the notes' ranges, and no values.
  */
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   byRevisionAndKey,
@@ -54,6 +55,7 @@ export class NoteJudge {
       const { timeMs = 0, writer = null } = found.stamp?.() ?? {};
       const valueHash = crypto.sha256(found.value());
       this.#keys.set(key, { type: "put", key, modRevision, timeMs, writer, createRevision, version, valueHash });
+      requireHeapRoom();
     }
   }
 
@@ -123,7 +125,10 @@ export class NoteJudge {
         entries.sort((a, b) => (a.key < b.key ? -1 : 1)),
       );
     const tree = new Tree(this.#crypto);
-    for (const entry of entries) tree.set(entry.key, leafHash(this.#crypto, entry.key, entry));
+    for (const entry of entries) {
+      tree.set(entry.key, leafHash(this.#crypto, entry.key, entry));
+      requireHeapRoom();
+    }
     return tree.root() === note.root ? null : "its root hash does not match the keys at its revision";
   }
 }

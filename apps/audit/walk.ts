@@ -8,8 +8,10 @@
  * 3. A finding does not end the walk: it continues with the next file, and executes again from the next snapshot.
  * 4. With a trusted cluster file, only signatures show a contradiction. Whatever else does not fit is damage.
  */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { HistoryPoint, Position } from "../../protocol/base/position.ts";
@@ -82,7 +84,7 @@ export function viewsOf({ crypto, tail, known }: Archive): ViewChain {
   return known.newest.id >= tail.chain.newest.id || rivalLink(crypto, known, tail.chain) ? known : tail.chain;
 }
 
-/** @throws QuorateError LEVEL_UNKNOWN; STORAGE_FAILED if `scratchParent` is out of space */
+/** @throws QuorateError LEVEL_UNKNOWN, MEMORY_FULL; STORAGE_FAILED if `scratchParent` is out of space */
 export async function walk(archive: Archive, scratchParent: string, visitor: Visitor): Promise<void> {
   const walking = new Walk(archive, scratchParent, visitor);
   try {
@@ -333,7 +335,10 @@ class Walk {
     try {
       const replay = new Replay({ crypto: this.#archive.crypto, cluster: this.#cluster, stored: state, applied });
       const { loader } = replay.executor;
-      for await (const [key, value] of state.entries()) if (!loader.isStray(key)) loader.load(key, value);
+      for await (const [key, value] of state.entries()) {
+        if (!loader.isStray(key)) loader.load(key, value);
+        requireHeapRoom();
+      }
       this.#running = { replay, state, start: { after: momentOf(replay), restsOnOldKeys }, endsWithOldKeys: false };
       this.#isProven = true;
       this.#visitor.begin?.(replay);
@@ -376,6 +381,7 @@ class Walk {
       return false;
     }
     this.#stopped = !(await this.#visitor.batch(replay.execute(batch, digest), replay));
+    requireHeapRoom();
     this.#unwrittenBytes += bytes.length;
     if (this.#unwrittenBytes < UNWRITTEN_BYTES_MAX) return true;
     await state.write(executor.takeGroup()?.changes ?? []);

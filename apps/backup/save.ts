@@ -8,13 +8,12 @@ import { dirname } from "node:path";
 import type { StatusAnswer } from "../../admin/members/replica-status.ts";
 import { SPLIT_TEXT } from "../../admin/members/split.ts";
 import { systemClock } from "../../client/base/clock.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { SILENCE_US } from "../../server/recovery/answer-timeout.ts";
 import { Patience } from "../../server/recovery/patience.ts";
-import { Heap } from "../../server/replica/heap.ts";
 import {
   confirmWritten,
   type SnapshotSummary,
@@ -160,12 +159,22 @@ class Save {
   }
 
   async #save(): Promise<Verified> {
+    let tooLarge: QuorateError | null = null;
     for (;;) {
-      const plan = await this.#findPlan();
+      const plan = await this.#findPlan().catch((error: unknown) => {
+        if (!tooLarge || !hasCode(error, "QUORUM_UNAVAILABLE")) throw error;
+        const message = `${tooLarge.message}; no other donor has a state that fits: ${error.message}`;
+        throw new QuorateError("MEMORY_FULL", message, tooLarge.detail, error);
+      });
       try {
         return await this.#verify(plan, await this.#download(plan));
       } catch (error) {
         await this.#draft.abandon();
+        if (hasCode(error, "MEMORY_FULL")) {
+          // W members have signed a state without a log, so no other donor has a smaller one.
+          if (plan.end === plan.header.instance) throw error;
+          tooLarge = error;
+        }
         if (error instanceof PlanFailed) this.#chargeDownload(plan.donor, error);
         else this.#chargeVerification(plan.donor, error);
         this.#options.onTrouble(`with replica ${plan.donor} as the donor: ${(error as Error).message}`);
@@ -221,11 +230,7 @@ class Save {
       const { summary, endsView } = await confirmWritten(options, sha256);
       return { summary, endsView };
     }
-    // With a log, the entries are loaded before anybody has confirmed them, and false ones could exhaust the heap.
-    const heap = new Heap();
-    const { summary, endsView, state } = await verifySnapshot({ ...options, fits: heap.require })
-      .catch(explainMemory)
-      .finally(() => heap.close());
+    const { summary, endsView, state } = await verifySnapshot(options);
     await state.close();
     return { summary, endsView };
   }
@@ -260,13 +265,6 @@ class Save {
     this.#unsupported.set(cause.code, donors);
     if (donors >= this.#search.chain.newest.weakQuorum) throw cause;
   }
-}
-
-/** Replaces the advice for a replica with that for `kv`. */
-function explainMemory(error: unknown): never {
-  if (!(error instanceof QuorateError) || error.code !== "MEMORY_FULL") throw error;
-  const todo = "give it a larger one with NODE_OPTIONS=--max-old-space-size=MIB";
-  throw new QuorateError("MEMORY_FULL", `the state does not fit in the heap of this command; ${todo}`, error.detail);
 }
 
 function anotherService(): QuorateError {

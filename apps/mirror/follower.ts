@@ -6,8 +6,10 @@
  * 3. If the watch ends, or the keys do not match a head, the prefix is reloaded.
  * 4. A slow load or watch is reported. The client chooses the replicas (protocol section 3, "Slow sources").
  */
+
 import { pause } from "../../client/base/cancelling.ts";
 import type { Clock } from "../../client/base/ports.ts";
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { LeafEntry } from "../../protocol/proofs/proof-write.ts";
 import type { Head, MirroredKeys } from "./mirrored-keys.ts";
@@ -62,7 +64,7 @@ export interface FollowerOptions {
   onProblem(problem: QuorateError): void;
 }
 
-/** Runs until `signal` aborts. @throws what `onProblem` throws */
+/** Runs until `signal` aborts. @throws QuorateError MEMORY_FULL; what `onProblem` throws */
 export async function follow(options: FollowerOptions, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     const problem = await new Following(options).run(signal);
@@ -163,6 +165,7 @@ class Following {
       const continuation: string | undefined = from;
       const page = await this.#again(() => source.page(continuation, this.#stop.signal));
       for (const [key, entry] of page.entries) keys.stage(key, entry);
+      requireHeapRoom();
       this.#floor = Math.max(this.#floor, page.revision);
       from = page.continuation;
       if (from !== null) this.#reportLag(since, "the keys of the prefix");
@@ -194,6 +197,7 @@ class Following {
       const { head, nowMs } = await this.#again(() => this.#fetchHead());
       const since = clock.monotonicMs();
       const adopted = await this.#reach(head, since);
+      requireHeapRoom();
       if (adopted) onHead(head, clock.monotonicMs() - since >= BEHIND_MS);
       const stepMs = adopted ? everyMs : SECOND_MS;
       const nextMs = nowMs - (nowMs % stepMs) + stepMs + MARGIN_MS;

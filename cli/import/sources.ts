@@ -1,6 +1,8 @@
 /** Opens what `kv import` and `kv restore` read: a snapshot of this cluster, a file with records, or stdin. */
+
 import { closeSync, openSync, readSync } from "node:fs";
 import { deserialize, serialize } from "node:v8";
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
@@ -161,6 +163,8 @@ async function* snapshotRecords(contents: VerifiedSnapshot["contents"], prefix: 
     records.push({ key: bytesOf(key), value, lease: version.lease === "" ? undefined : hex(bytesOf(version.lease)) });
     bytes += key.length + value.length;
     if (bytes < GROUP_BYTES) continue;
+    // The consumer may keep something of each key.
+    requireHeapRoom();
     yield { records, share: null };
     [records, bytes] = [[], 0];
   }

@@ -5,6 +5,7 @@
 
 import type { Operation } from "../../client/commands/txn-types.ts";
 import { compare, op } from "../../client/kv/operations.ts";
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { bytesOf, concat, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isTypesName } from "../../protocol/config/deployed-settings.ts";
@@ -77,6 +78,7 @@ export async function planOf(
   const ttlOf = (name: string) => (expiring?.has(name) ? leasedTtl : undefined);
   const entries = revision === 0n ? [] : entriesWithLeases(kv, { prefix, revision, stamps: true });
   for await (const { key, value: now, lease, modRevision, writer } of entries) {
+    requireHeapRoom();
     const value = earlier.get(latin1(key));
     const isShared = earlier.delete(latin1(key));
     if (isLock(key, lease)) {
@@ -100,6 +102,7 @@ export async function planOf(
       });
   }
   for (const [key, value] of earlier) {
+    requireHeapRoom();
     if (value && !isLock(bytesOf(key)))
       changes.push({ type: "create", key: bytesOf(key), value, present: null, ttl: ttlOf(key) });
     else leased++;

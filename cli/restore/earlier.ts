@@ -3,6 +3,7 @@
  * source lacks is deleted only if the source shows that it is complete, or the user says so.
  */
 
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
@@ -52,6 +53,7 @@ function collector(leasedKeys: Consent["leasedKeys"]) {
     values.set(name, isLeftAlone ? null : record.value);
     if (record.lease && leasedKeys === undefined) expiring.add(name);
     else expiring.delete(name);
+    requireHeapRoom();
   };
   return { values, expiring, add };
 }

@@ -34,7 +34,7 @@ export async function knownViews(cluster: ClusterChoice): Promise<KnownViews> {
 /**
  * `use` may read the state until it resolves, and must check `standing`. With `known` null, the snapshot's own
  * cluster file is trusted. Progress goes to stderr.
- * @throws QuorateError SNAPSHOT_INVALID, LEVEL_UNKNOWN
+ * @throws QuorateError SNAPSHOT_INVALID, LEVEL_UNKNOWN, MEMORY_FULL
  */
 export async function withVerified<T>(
   io: Io,

@@ -8,6 +8,7 @@
  * 2. Whatever the entries make an executor throw becomes an `UnusableState`. Errors of the store pass unchanged.
  * 3. Whatever a trial's batch makes it throw is the result of that trial, because another member supplied the batch.
  */
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isLevelUnknown } from "../../protocol/base/levels.ts";
@@ -37,8 +38,8 @@ export interface ForeignOptions {
   readonly levelNewest?: number | undefined;
   readonly clientLimits?: ExecutorOptions["limits"];
   readonly cacheBytesMax?: number;
-  /** Throws MEMORY_FULL if the heap is too small for the entries loaded so far. */
-  readonly fits?: (() => void) | undefined;
+  /** A replica's own heap guard. Without it, `requireHeapRoom` guards each page and batch. */
+  readonly heap?: { require(): void } | undefined;
   /** Awaited after each batch and each page of entries, with its size. It may reject to abort the work. */
   readonly pace?: (bytes: number) => Promise<void>;
 }
@@ -93,6 +94,7 @@ export class ForeignState {
       // A quorum has decided this upgrade, so no other member's state would help.
       throw error instanceof UnusableState && isLevelUnknown(error.cause) ? error.cause : error;
     }
+    this.#requireRoom();
     this.#unwrittenBytes += bytes.length;
     // A trial's root may have confirmed the entries after this instance, but not this executor's memory.
     if (instance === this.#triedInstance) await this.finish();
@@ -161,11 +163,16 @@ export class ForeignState {
     const executor = this.#createExecutor();
     for await (const page of this.#scan(await this.#store.snapshot())) {
       const strays = this.#guard(() => executor.loader.loadPage(page));
-      this.#guard(() => this.#options.fits?.());
+      this.#requireRoom();
       // Strays are deleted entries that have reappeared on a disk (decision 050). They would falsify the root.
       if (strays.length > 0) await this.#store.remove(strays);
     }
     return executor;
+  }
+
+  #requireRoom(): void {
+    const { heap } = this.#options;
+    this.#guard(() => (heap ? heap.require() : requireHeapRoom()));
   }
 
   async #write(): Promise<void> {

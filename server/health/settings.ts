@@ -102,7 +102,8 @@ function processWarnings({ workers, tls }: ServerConfig, surroundings: Surroundi
   if (noUws !== null && noUws !== NOT_INSTALLED && !tls) warnings.push(`${NO_UWS} (${noUws}), so ws serves clients`);
   const wanted = readVariable(env, "QUORATE_HEAP_MIB");
   if (wanted && Number(wanted) * MIB !== heapBytes) {
-    const why = "the variable applies only to the kv-server command, and its minimum is 128";
+    const why =
+      "the variable applies only to the kv-server command, its minimum is 128, and --max-old-space-size-percentage overrides it";
     warnings.push(`the heap has ${mib(heapBytes)}, although QUORATE_HEAP_MIB is set to a different value: ${why}`);
   }
   if (heapBytes > heapFor(memoryBytes) + MIB) {

@@ -1,4 +1,5 @@
 /** Gives the host (host.ts) the real disk, network, clock and threads. */
+
 import { type DiskShortage, diskSpace, shortageOf, usableBytes } from "../../platform/disk-space.ts";
 import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -12,6 +13,7 @@ import type { TcpLinksOptions } from "../network/links/tcp-links.ts";
 import { realClock } from "../ports/clock.ts";
 import { serverCrypto } from "../ports/sodium.ts";
 import { threadPoolVerifier } from "../ports/verifier.ts";
+import { adviseReplica } from "../replica/heap.ts";
 import { workerStage } from "../requests/intake-stage/worker-stage.ts";
 import type { readCharter } from "../snapshot/charter-state.ts";
 import { foundOrigin } from "../snapshot/founding.ts";
@@ -102,7 +104,8 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
     probeDisk: () => disk.probe(),
     heap,
     garbage: new GcTrigger(),
-    found: (storage) => foundOrigin({ directory: dataDir, cluster, charter, crypto: serverCrypto, storage, logger }),
+    found: (storage) =>
+      foundOrigin({ directory: dataDir, cluster, charter, crypto: serverCrypto, storage, logger }).catch(adviseReplica),
     retired: () => wiring.retired(host.views.chain.newest.id),
     fatal,
   });

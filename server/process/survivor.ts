@@ -144,7 +144,7 @@ export class Survivor {
     await settle(options, storage, last);
     const executor = await loadExecutor(options);
     try {
-      await replay(crypto, storage, executor, last);
+      await replay(options, executor, last);
     } catch (error) {
       // Failures of the disk, the heap or the level have a code. Any other is a bug in execution.
       if (error instanceof QuorateError) throw error;

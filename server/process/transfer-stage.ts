@@ -95,7 +95,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     patience: options.patience,
     diskFreeBytes,
     garbage,
-    fits: heap?.require,
+    heap,
     clock,
     verifier,
     logger,

@@ -3,10 +3,12 @@
  * last full collection, plus the service's net growth since. Garbage does not count, so a busy replica does not refuse
  * too early, and one whose keys were deleted accepts writes again before V8 has collected them.
  */
+
 import { PerformanceObserver } from "node:perf_hooks";
-import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
+import { getHeapSpaceStatistics } from "node:v8";
 import { collectSoon, isFullCollection } from "../../platform/garbage-limit.ts";
 import { GcTrigger } from "../../platform/gc-trigger.ts";
+import { oldGenerationBytes } from "../../platform/heap-limit.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { REQUEST_HEAP_BYTES } from "../../protocol/ordering/packed-request.ts";
 import type { Alarm, HeapUse } from "../../protocol/status.ts";
@@ -56,8 +58,6 @@ const CHECK_BYTES = 2 * MIB;
 /** The garbage that bulk changes may leave, as a share of the live heap. V8 alone lets a large heap grow fourfold. */
 const BULK_GARBAGE_SHARE = 1 / 4;
 const BULK_GARBAGE_BYTES_MIN = 32 * MIB;
-/** The young generation that launch.sh chooses. */
-const YOUNG_BYTES = 48 * MIB;
 /** A connection, with the keys of its client. */
 const CONNECTION_HEAP_BYTES = 3_600;
 const CONNECTIONS_SHARE = 1 / 16;
@@ -77,7 +77,8 @@ export interface HeapFigures {
 
 const REFUSED =
   "commands that add keys are refused with MEMORY_FULL once more than f replicas are low; delete keys and then compact the history (kv compact --all, with --propose among parties)";
-const MORE_MEMORY = "give this replica more memory, and raise QUORATE_HEAP_MIB if it is set";
+const MORE_MEMORY =
+  "give this replica more memory, and raise QUORATE_HEAP_MIB or a heap size in NODE_OPTIONS if one is set";
 const HEAP_ALARM = `the heap, which holds all keys, is nearly full: ${REFUSED}, or ${MORE_MEMORY}`;
 const PROCESS_ALARM = `the process is close to its memory limit: ${REFUSED}, or raise the limit; a larger heap does not help`;
 
@@ -271,10 +272,7 @@ export class Heap {
    */
   readonly require = (): void => {
     if (this.#fullTimes < FULL_TIMES) return;
-    const { bytesMax } = this.#figures;
-    const why = `the keys do not fit in the heap of ${Math.round(bytesMax / MIB)} MiB`;
-    const todo = `${MORE_MEMORY}; or delete keys while the other replicas are running`;
-    throw new QuorateError("MEMORY_FULL", `${why}; ${todo}`, { heapBytes: this.#live, heapBytesMax: bytesMax });
+    throw keysDoNotFit({ heapBytes: this.#live, heapBytesMax: this.bytesMax });
   };
 
   close(): void {
@@ -282,32 +280,20 @@ export class Heap {
   }
 }
 
-/**
- * The old generation's limit in bytes. V8's own limit includes the young generation (96 MiB by default, but it has been
- * 192), so an option that sets the old generation is preferred.
- */
-function oldGenerationMax(): number {
-  const { heap_size_limit: limit } = getHeapStatistics();
-  return heapOptionBytes() ?? limit - Math.min(192 * MIB, limit / 2);
+function keysDoNotFit(detail: { readonly heapBytes: number; readonly heapBytesMax: number }): QuorateError {
+  const why = `the keys do not fit in the heap of ${Math.round(detail.heapBytesMax / MIB)} MiB`;
+  const todo = `${MORE_MEMORY}; or delete keys while the other replicas are running`;
+  return new QuorateError("MEMORY_FULL", `${why}; ${todo}`, detail);
 }
 
-/**
- * Node's option `--max-old-space-size`, or null. Also null if V8's limit shows that it had no effect: it was set after
- * the start, as by a .env file, or a percentage takes precedence.
- */
-export function heapOptionBytes(
-  options = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`,
-  limitBytes = getHeapStatistics().heap_size_limit,
-): number | null {
-  const told = [...options.matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1];
-  const bytes = Number(told) * MIB;
-  // The rest of the limit is the young generation, which has three spaces of whole MiB.
-  const youngBytes = limitBytes - bytes;
-  return bytes > 0 && youngBytes > 0 && (youngBytes >= YOUNG_BYTES || youngBytes % (3 * MIB) === 0) ? bytes : null;
+/** Replaces the advice of `requireHeapRoom`, which is for a command. */
+export function adviseReplica(error: unknown): never {
+  if (!(error instanceof QuorateError) || error.code !== "MEMORY_FULL") throw error;
+  throw keysDoNotFit({ heapBytes: Number(error.detail.heapBytes), heapBytesMax: Number(error.detail.heapBytesMax) });
 }
 
 export const V8: HeapFigures = {
-  bytesMax: oldGenerationMax(),
+  bytesMax: oldGenerationBytes(),
   used() {
     let bytes = 0;
     for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {

@@ -2,6 +2,7 @@
  * Loads the stored state into a new executor: from all entries, or from the saved index and the entries that it lacks
  * (docs/internals/store.md, "The saved index"). If the two do not fit together, it loads all entries.
  */
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -61,7 +62,7 @@ async function attempt(options: LoadOptions): Promise<{ executor: Executor; save
       names.push(name);
       isWhole &&= part !== null && !isRejection(decoded(() => index.restore(name, part)));
       heap?.passed(part?.length ?? 0);
-      heap?.require();
+      requireRoom(heap);
     }
   }
   if (!index || names.length === 0) return { executor: await loadAllEntries(options, executor), savedIndex: "none" };
@@ -99,6 +100,12 @@ function newExecutor(options: LoadOptions): Executor {
   });
 }
 
+/** A command has no `heap`. @throws QuorateError MEMORY_FULL */
+export function requireRoom(heap: LoadOptions["heap"]): void {
+  if (heap) heap.require();
+  else requireHeapRoom();
+}
+
 function listen(executor: Executor, listener: ChangeListener | undefined): void {
   if (!listener || executor.loader.listen(listener)) return;
   throw new QuorateError("CONFIG_INVALID", "only the key-value store can be mirrored; remove the setting mirrored");
@@ -123,7 +130,7 @@ async function load(
       for await (const page of snapshot.chunks(range)) {
         strays.push(...executor.loader.loadPage(page));
         heap?.passed(page.reduce((sum, { 0: key, 1: value }) => sum + key.length + value.length, 0));
-        heap?.require();
+        requireRoom(heap);
       }
     }
   } finally {

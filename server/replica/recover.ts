@@ -12,10 +12,10 @@ import { decodeBatch, holdsReconfiguration } from "../../protocol/ordering/batch
 import { certificateChecks, isVerified } from "../../protocol/ordering/certificate.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import type { InstanceRecord, Journal, JournalSummary, Storage } from "../../storage/base/contract.ts";
+import type { InstanceRecord, Journal, JournalSummary } from "../../storage/base/contract.ts";
 import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/agreement/restart.ts";
 import type { Executor } from "../service/executor.ts";
-import { type IndexUse, type LoadOptions, loadWithSavedIndex } from "./load.ts";
+import { type IndexUse, type LoadOptions, loadWithSavedIndex, requireRoom } from "./load.ts";
 import { isUnsettled, settle, settledFrom } from "./settled.ts";
 
 const CHUNK_BYTES = 8 * 1024 * 1024;
@@ -47,7 +47,7 @@ export async function recover(options: LoadOptions, chain?: ViewChain): Promise<
   // The trees would be built from entries that may be false, and get no head before the next load anyway.
   const listener = isUnsettled(state) ? undefined : options.listener;
   const { executor, savedIndex } = await loadWithSavedIndex({ ...options, listener });
-  await replay(crypto, storage, executor, decided);
+  await replay(options, executor, decided);
   const lastDecided: Position = executor.applied;
   const { view } = executor;
   const regencies = regenciesIn(view.id, summary.regency);
@@ -110,7 +110,11 @@ function certified(crypto: Crypto, view: View, certificate: Certificate): boolea
 }
 
 /** Executes the journal from the stored state up to `decided`, and writes the state in groups. */
-export async function replay(crypto: Crypto, storage: Storage, executor: Executor, decided: number): Promise<void> {
+export async function replay(
+  { crypto, storage, heap }: Pick<LoadOptions, "crypto" | "storage" | "heap">,
+  executor: Executor,
+  decided: number,
+): Promise<void> {
   while (executor.applied.instance < decided) {
     const from = executor.applied.instance + 1;
     const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: CHUNK_BYTES };
@@ -131,6 +135,7 @@ export async function replay(crypto: Crypto, storage: Storage, executor: Executo
         );
       }
       executor.execute(batch, record.digest);
+      requireRoom(heap);
     }
     const group = executor.takeGroup();
     if (!group) continue;

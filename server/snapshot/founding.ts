@@ -49,7 +49,7 @@ export interface OriginOptions {
 /**
  * Builds the replica's initial state if necessary. "ready": nothing to do. "installed": the state was built. "gone":
  * the state must be fetched from peers, because a file is missing, or is damaged after an earlier run.
- * @throws QuorateError SNAPSHOT_INVALID, CONFIG_INVALID (the charter), LEVEL_UNKNOWN
+ * @throws QuorateError SNAPSHOT_INVALID, CONFIG_INVALID (the charter), LEVEL_UNKNOWN, MEMORY_FULL
  */
 export async function foundOrigin(options: OriginOptions): Promise<"ready" | "installed" | "gone"> {
   const { directory, scratchParent, cluster, charter = null, crypto, storage, logger } = options;
@@ -72,14 +72,18 @@ export async function foundOrigin(options: OriginOptions): Promise<"ready" | "in
   logger.info({ snapshot }, "verifying the snapshot that this cluster was created from");
   await storage.unstage();
   const staged = await storage.stage();
+  const discard = async (): Promise<void> => {
+    await staged.close();
+    await storage.unstage();
+  };
   try {
     await foundFromSnapshot({ directory, scratchParent, cluster, charter, crypto, staged });
   } catch (error) {
+    if (error instanceof QuorateError && error.code === "MEMORY_FULL") await discard();
     if (!isInvalid(error) || isAlone(cluster, storage)) throw error;
     if (!hasRun(storage)) throw withTodo(error);
     logger.warn({ error: String(error) }, "the local snapshot is damaged; fetching the state from the other replicas");
-    await staged.close();
-    await storage.unstage();
+    await discard();
     return "gone";
   }
   await storage.install(null);

@@ -8,6 +8,7 @@
  * A salvaged file passes without that proof, so every caller must look at the `standing`.
  */
 
+import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -33,8 +34,6 @@ import { hasPresentKey, isCurrent, type RootHolder, requireWithinView, type Stan
 export interface SnapshotOptions extends FrameOptions {
   readonly file: string;
   readonly scratchParent: string;
-  /** Throws MEMORY_FULL if the heap is too small for the entries loaded so far. */
-  readonly fits?: (() => void) | undefined;
   readonly onProgress?: (progress: VerifyProgress) => void;
 }
 
@@ -182,7 +181,7 @@ class Replay {
   #advance: (bytes: number) => void;
 
   constructor(options: SnapshotOptions, frame: Frame, store: ForeignStore) {
-    const { crypto, fits } = options;
+    const { crypto } = options;
     const { cluster, chain, header, roots } = frame;
     this.#options = options;
     this.#frame = frame;
@@ -195,14 +194,7 @@ class Replay {
     this.#advance = beginStep(options, "replaying the log");
     const pace = async (bytes: number): Promise<void> => this.#advance(bytes);
     // No cache, because a founding or an export reads each value once.
-    this.#foreign = new ForeignState(store, {
-      crypto,
-      cluster,
-      service,
-      fits,
-      pace,
-      cacheBytesMax: 0,
-    });
+    this.#foreign = new ForeignState(store, { crypto, cluster, service, pace, cacheBytesMax: 0 });
     const rootsOf = (member: ReplicaId): Map<number, Digest> =>
       new Map(roots.filter(({ replica }) => replica === member).map(({ instance, root }) => [instance, root]));
     this.#confirmers = new Confirmers({ view: chain.newest, rootsOf });
@@ -246,7 +238,7 @@ class Replay {
     this.#lastKey = entries.at(-1)?.[0] ?? "";
     await state.append(bytes, entries);
     // The scratch state keeps some keys of each chunk in the heap.
-    this.#options.fits?.();
+    requireHeapRoom();
   }
 
   #requireAllChunks(): void {

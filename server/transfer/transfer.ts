@@ -41,8 +41,7 @@ export interface TransferParts {
   readonly service: ServiceFactory;
   readonly levelNewest: number;
   readonly clientLimits?: StagingOptions["clientLimits"];
-  /** Throws if the heap is too small for the keys loaded so far. */
-  readonly fits?: (() => void) | undefined;
+  readonly heap?: StagingOptions["heap"];
   readonly bandwidthMbitMin: number;
   readonly rendezvousBytesMin?: number | undefined;
   readonly patience?: Patience | undefined;

@@ -131,6 +131,35 @@ test("the kv-server launcher leaves the young generation to NODE_OPTIONS if they
   expect(stdout).toContain(`=${heapFor(16_384)} --initial-old-space-size`);
 });
 
+test.each<[Record<string, string>, string]>([
+  [{ NODE_OPTIONS: "--max-heap-size=1024" }, ""],
+  [{ NODE_OPTIONS: "--max_heap_size=1024 --max-semi-space-size=8" }, ""],
+  [{ NODE_OPTIONS: "--max-heap-size=1024 --max-old-space-size=900" }, ""],
+  [{ NODE_OPTIONS: "--max-heap-size=1024 --max-old-space-size-percentage=10" }, ""],
+  [{ NODE_OPTIONS: "--max-old-space-size-percentage=10" }, "--max-semi-space-size=16 "],
+  [
+    { NODE_OPTIONS: "--max-heap-size=1024", QUORATE_HEAP_MIB: "512" },
+    "--max-heap-size=0 --max-old-space-size=512 --max-semi-space-size=16 ",
+  ],
+  [
+    { NODE_OPTIONS: "--max-heap-size=1024 --max-old-space-size=900 --max-semi-space-size=8", QUORATE_HEAP_MIB: "512" },
+    "--max-heap-size=0 --max-old-space-size=512 ",
+  ],
+])("the kv-server launcher adds to %j only sizes with which node starts", (env, sizes) => {
+  const { pid, stdout } = launched({}, env);
+  expect(stdout).toBe(`${pid} 2 ${sizes}--initial-old-space-size=48 kv-server --config a b\n`);
+  expect(spawnSync(process.execPath, [...stdout.split(" ").slice(2, -4), "-e", "0"], { env }).status).toBe(0);
+});
+
+test.each(["--max-old-space-size=900", "--max-old-space-size-percentage=10"])(
+  "the kv-server launcher refuses --max-heap-size with the size of the young generation and %s",
+  (old) => {
+    const { status, stderr } = launched({}, { NODE_OPTIONS: `--max-semi-space-size=8 ${old} --max-heap-size=1024` });
+    expect(status).toBe(2);
+    expect(stderr).toMatch(/^kv-server: NODE_OPTIONS: --max-heap-size cannot .* \[CONFIG_INVALID\]\n$/);
+  },
+);
+
 test("the kv-server launcher execs node, preserving the process id, arguments and exit code", () => {
   const { pid, status, stdout, stderr } = launched({});
   expect(stdout).toBe(

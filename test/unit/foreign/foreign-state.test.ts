@@ -81,7 +81,7 @@ it("a state that needs a later release or a larger heap is not called false", as
   const fits = () => {
     throw new QuorateError("MEMORY_FULL", "full");
   };
-  await expect(stateOf({ ka: ONE }, { fits }).foreign.execute(batch(1))).rejects.toMatchObject({
+  await expect(stateOf({ ka: ONE }, { heap: { require: fits } }).foreign.execute(batch(1))).rejects.toMatchObject({
     unsupported: { code: "MEMORY_FULL" },
   });
 });

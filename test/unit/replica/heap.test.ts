@@ -1,7 +1,7 @@
 /** When a replica considers its heap nearly full (protocol section 8, "Memory"). */
 import { expect, test } from "vitest";
 import { REQUEST_HEAP_BYTES } from "../../../protocol/ordering/packed-request.ts";
-import { Heap, heapOptionBytes } from "../../../server/replica/heap.ts";
+import { Heap } from "../../../server/replica/heap.ts";
 import { ProcessMemory } from "../../../server/replica/process-memory.ts";
 
 const MIB = 1024 * 1024;
@@ -236,16 +236,4 @@ test("watches that fill the room do not make a replica low on memory, but keys t
   replica.lentBytes = 60 * MIB;
   heap.executed(replica, 700 * MIB);
   expect(replica.space.memoryLow).toBe(true);
-});
-
-test.each([
-  ["took effect", "--max-old-space-size=192", 192 + 48, 192],
-  ["took effect, with a small young generation", "--max_old_space_size=192", 192 + 12, 192],
-  ["was given twice", "--max-old-space-size=4096 --max-old-space-size=192", 192 + 192, 192],
-  ["was set after the start", "--max-old-space-size=8290", 4_144, null],
-  ["was set after the start, and leaves no young generation", "--max-old-space-size=4140", 4_144, null],
-  ["lost against a percentage", "--max-old-space-size-percentage=10 --max-old-space-size=1700", 850, null],
-  ["is 0", "--max-old-space-size=0", 4_144, null],
-])("a heap option that %s counts only if it agrees with V8's limit", (_, options, limitMib, mib) => {
-  expect(heapOptionBytes(options, limitMib * MIB)).toBe(mib && mib * MIB);
 });

@@ -1,5 +1,6 @@
 // Tier: component
 /** Snapshot files: a saved one verifies, a modified one does not, and a cluster can be founded from one. */
+
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -34,11 +35,13 @@ import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { encodeMessage, imageHeaderSchema, type MessageOf } from "../../../../protocol/ordering/messages.ts";
 import { type Admin, openAdmin } from "../../../../server/network/admin/admin.ts";
 import { AdminAccess } from "../../../../server/network/admin/admin-access.ts";
+import { adviseReplica } from "../../../../server/replica/heap.ts";
 import { SnapshotAccess, type SnapshotSource } from "../../../../server/snapshot/access.ts";
 import { type RootOfMember, SnapshotWriter } from "../../../../server/snapshot/file.ts";
 import { foundFromSnapshot, foundOrigin, needsFounding } from "../../../../server/snapshot/founding.ts";
 import { verifySnapshot } from "../../../../server/snapshot/verify.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../../../storage/base/contract.ts";
+import { fillHeap } from "../../../support/full-heap.ts";
 import { sampled } from "../../../support/soak.ts";
 import {
   cluster,
@@ -345,6 +348,30 @@ class FakeStaged implements StagedState {
 }
 
 describe("founding a cluster from a snapshot", () => {
+  test("a replica whose heap is too small for the snapshot fails with MEMORY_FULL, and leaves no files", async () => {
+    await write();
+    await kv(["init", "--dir", folder.in("new"), "--any-cluster", "--from-snapshot", path]);
+    const founded = clusterOf(nodeCrypto, parseClusterFile(readFileSync(folder.in("new/cluster.json"), "utf8"), ""));
+    const directory = folder.in("new/replica-1/data");
+    const files = readdirSync(directory);
+    let isStaged = false;
+    const storage = {
+      state: { applied: { instance: 0 }, note: () => null },
+      async unstage() {
+        isStaged = false;
+      },
+      async stage() {
+        isStaged = true;
+        return new FakeStaged();
+      },
+    } as unknown as Storage;
+    const logger = { info: () => undefined, warn: () => undefined };
+    fillHeap();
+    const founding = foundOrigin({ directory, cluster: founded, crypto: nodeCrypto, storage, logger });
+    await expect(founding.catch(adviseReplica)).rejects.toThrow(/do not fit in the heap .*; give this replica more/);
+    expect([isStaged, readdirSync(directory)]).toEqual([false, files]);
+  });
+
   test("kv init --from-snapshot verifies the file, records the origin and gives each replica its own copy", async () => {
     await write();
     const { code, out, err } = await kv([
@@ -594,6 +621,12 @@ describe("kv snapshot save", () => {
     expect(phases).toEqual(["asking", "chunks", "log", "verifying"]);
     expect((await verify()).code).toBe(0);
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "s.qsnap"]);
+  });
+
+  test("fails with MEMORY_FULL if the keys do not fit in the heap, and leaves no files", async () => {
+    fillHeap();
+    await expect(save()).rejects.toMatchObject({ code: "MEMORY_FULL" });
+    expect(readdirSync(folder.path)).toEqual(["client.key"]);
   });
 
   test("first makes a brand-new cluster order a batch, so that there is a checkpoint to save", async () => {

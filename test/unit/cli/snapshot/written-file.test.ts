@@ -1,5 +1,6 @@
 // Tier: slow-unit
 /** A save without a log verifies its chunks as they arrive, and then only reads the file back. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { Draft } from "../../../../apps/backup/draft.ts";
@@ -8,6 +9,7 @@ import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { decodeManifest } from "../../../../protocol/ordering/image.ts";
 import { confirmWritten, verifySnapshot } from "../../../../server/snapshot/verify.ts";
+import { fillHeap } from "../../../support/full-heap.ts";
 import { folderPerTest } from "../streams.ts";
 import { cluster, clusterFile, FakeHistory, LAST } from "./snapshot-fixture.ts";
 
@@ -47,6 +49,12 @@ test("has the summary of a whole verification", async () => {
   await whole.state.close();
   expect({ summary, endsView }).toEqual({ summary: whole.summary, endsView: whole.endsView });
   expect(summary).toMatchObject({ standing: "current", instance: LAST, entries: 97 });
+});
+
+test("fails with MEMORY_FULL if the keys do not fit in the heap", async () => {
+  const sha256 = await written();
+  fillHeap();
+  await expect(confirmWritten(options(), sha256)).rejects.toMatchObject({ code: "MEMORY_FULL" });
 });
 
 test("needs W signed roots, and the file that was written", async () => {
