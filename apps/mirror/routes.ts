@@ -58,6 +58,8 @@ export function answerOf(served: Served, target: string): Answer {
     );
   }
   if (route === "value") {
+    // A plain value does not show its age. The error may be cached, so that it replaces the value in a cache.
+    if (isStale(served, head)) return { ...refusal(503, "the mirror is stale; see /health"), keepSeconds: 1 };
     const body = served.keys.value(range.from);
     return body ? { status: 200, type: BYTES, keepSeconds, body } : { ...refusal(404, "no such key"), keepSeconds };
   }
@@ -81,10 +83,15 @@ function secondsToNext({ everyMs }: Served, { timeMs, madeAt }: Head): number {
   return Math.max(1, Math.ceil(leftMs / 1_000));
 }
 
-function health({ keys, everyMs, problem }: Served): Answer {
+function isStale({ everyMs }: Served, { madeAt }: Head): boolean {
+  return performance.now() - madeAt > 2 * everyMs + LATE_MS_MAX;
+}
+
+function health(served: Served): Answer {
+  const { keys, problem } = served;
   const { head } = keys;
   const ageMs = head && Math.round(performance.now() - head.madeAt);
-  const status = ageMs === null ? "starting" : ageMs > 2 * everyMs + LATE_MS_MAX ? "stale" : "ok";
+  const status = head === null ? "starting" : isStale(served, head) ? "stale" : "ok";
   const ofHead = head && { revision: `${head.revision}`, timeMs: head.timeMs, ageMs, view: head.view };
   const body = Buffer.from(`${JSON.stringify({ status, ...ofHead, keys: keys.size, problem })}\n`);
   return { status: status === "ok" ? 200 : 503, type: "application/json", keepSeconds: 0, body };

@@ -1,5 +1,6 @@
 // Tier: slow-unit
 /** A mirror follows its cluster (protocol section 12, "Mirrors"), on simulated time. */
+
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { follow, type Source } from "../../../../apps/mirror/follower.ts";
 import { type Head, MirroredKeys } from "../../../../apps/mirror/mirrored-keys.ts";
@@ -12,6 +13,7 @@ import { declinedError } from "../../../../client/proofs/declines.ts";
 import { MirrorAnswers } from "../../../../client/proofs/mirror-answers.ts";
 import { latin1 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
+import { fillHeap } from "../../../support/full-heap.ts";
 import { testIo } from "../../cli/streams.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
 import { SignedStore } from "./signed-store.ts";
@@ -189,6 +191,30 @@ test("a mirror whose keys do not match a newly signed Merkle root keeps serving 
   expect(mirror.values()).toEqual({ a: "1", b: "2" });
   await advance(7_000);
   expect([mirror.values(), mirror.io.err()]).toEqual([{ a: "lost", b: "2" }, expect.stringContaining("do not match")]);
+});
+
+test("a mirror ends with MEMORY_FULL when its keys outgrow the heap, during or after its first load", async () => {
+  const { cluster, mirror } = await started();
+  fillHeap();
+  const loading = mirrorOf(cluster);
+  await advance(1_100);
+  expect([await mirror.ended, await loading.ended]).toMatchObject([{ code: "MEMORY_FULL" }, { code: "MEMORY_FULL" }]);
+  expect(loading.heads).toEqual([]);
+});
+
+test("a stale mirror answers /value with an error until it has a new head, and goes on serving proofs", async () => {
+  const { cluster, mirror } = await started();
+  const targets = ["/value?key=pub/a", "/value?key=pub/none", "/get?key=pub/a", "/range", "/views", "/health"];
+  const statuses = () => targets.map((target) => answerOf(mirror.served, target).status);
+  cluster.failing.now = new QuorateError("NOT_PERMITTED", "the grant was revoked");
+  await advance(11_000);
+  expect(statuses()).toEqual([200, 404, 200, 200, 200, 200]);
+  await advance(1_000);
+  expect(statuses()).toEqual([503, 503, 200, 200, 200, 503]);
+  expect(answerOf(mirror.served, "/value?key=pub/a").keepSeconds).toBe(1);
+  cluster.failing.now = undefined;
+  await advance(1_100);
+  expect(statuses()).toEqual([200, 404, 200, 200, 200, 200]);
 });
 
 test("during a cluster outage a mirror serves its last signed state, logs the outage once and turns unhealthy", async () => {
