@@ -13,6 +13,7 @@ import type { FinishOptions, ProposalInfo } from "../ballots/proposal-info.ts";
 import { Survey } from "../ballots/survey.ts";
 import { idPrefix, type Tally } from "../ballots/tally.ts";
 import { NAMES_DIFFER } from "../review/finding.ts";
+import { awaitJointCompactions } from "./compaction.ts";
 import { closed } from "./finish.ts";
 import type { ChangeSource, Route, SignOptions, SurveyedDraft } from "./route.ts";
 
@@ -107,7 +108,10 @@ export async function finishTally(
   { survey, tally }: { survey: Survey; tally: Tally },
   options: FinishOptions & WaitOptions,
 ): Promise<ProposalInfo> {
-  if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
+  if (survey.stateOf(tally).state === "done") {
+    await awaitJointCompactions(route.parts, tally.proposal.steps, options);
+    return survey.infoOf(tally);
+  }
   requireOpen(survey, tally);
   const steps = await route.finish(
     route.parts.tallies.approved(tally),
@@ -161,6 +165,7 @@ async function post(
     survey.present = seen?.present;
     survey.absence = seen?.absence ?? [];
     const info = survey.infoOf(tally);
+    if (finish && info.state === "done") return await finishTally(route, { survey, tally }, options);
     if (!finish || !isOpen(info) || info.approvals.length < info.needed) return info;
     options.onApproved?.(info);
     return await finishTally(route, { survey, tally }, options);

@@ -30,6 +30,7 @@ import { areAdministrators, readHighest, requireAdministrators, submitStatement 
 import { GovernanceReads } from "../reads/reads.ts";
 import { reviewOf } from "../review/review.ts";
 import { type AdministratorKey, isIdentity } from "../signers/signer.ts";
+import { awaitJointCompactions } from "./compaction.ts";
 import {
   type ConsentOptions,
   consent,
@@ -281,7 +282,9 @@ export class Route {
         ...(approved.id && { proposal: approved.id }),
       });
     }
-    return await new Finisher(this.parts, approved, states, options).run();
+    const steps = await new Finisher(this.parts, approved, states, options).run();
+    await awaitJointCompactions(this.parts, approved.proposal.steps, options);
+    return steps;
   }
 
   #draftOf(survey: Survey, proposal: Proposal, states: readonly StepInfo[]): SurveyedDraft {

@@ -1,4 +1,5 @@
 /** `kv history` prints the versions of a key, `kv count` counts keys, and `kv compact` deletes old history. */
+
 import { Command } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { requireResult } from "../../client/base/results.ts";
@@ -17,6 +18,7 @@ import { changeJson, changeLine, type ShownChange, shownValue } from "../termina
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
+import { waitingLines } from "../terminal/progress.ts";
 import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
 import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
@@ -132,6 +134,7 @@ export function compactCommand(io: Io): Command {
         notes:
           "The cluster also compacts old history automatically; see kv retention. Data that exists at REVISION or later is not affected.\n" +
           "Changes remain readable until they are 30 seconds old, so that running watches do not miss any. Disk space is then freed.\n" +
+          "The command succeeds once no read returns them, which takes up to 40 seconds. --timeout limits each request, not this wait.\n" +
           "Exit code 4 if the history has already been compacted to a later revision.",
         json: '{"oldest":"12"}',
         examples: ["kv compact 12", "kv compact --all", "kv compact --all --propose"],
@@ -146,11 +149,7 @@ export function compactCommand(io: Io): Command {
         const before = revision ?? (await withKv(globals, io, (kv) => kv.historyState())).revision;
         return await submitJoint(io, command, { type: "compact", revision: before });
       }
-      const oldest = await withKv(globals, io, async (kv) =>
-        settledWrite(kv, kv.compact(revision ?? (await kv.historyState()).revision), (result) =>
-          BigInt(requireResult("compacted", result).oldest),
-        ),
-      ).catch((error: unknown) => {
+      const oldest = await withKv(globals, io, (kv) => compact(io, kv, revision)).catch((error: unknown) => {
         if (!(error instanceof QuorateError && error.code === "NOT_PERMITTED")) throw error;
         throw new QuorateError(
           error.code,
@@ -164,6 +163,25 @@ export function compactCommand(io: Io): Command {
       }
       await writeOut(io, numberText(globals.output, "oldest", oldest));
     });
+}
+
+/** Returns the oldest readable revision, once no read returns an older one. */
+async function compact(io: Io, kv: BytesKv, before: bigint | undefined): Promise<bigint> {
+  const oldest = await settledWrite(kv, kv.compact(before ?? (await kv.historyState()).revision), (result) =>
+    BigInt(requireResult("compacted", result).oldest),
+  );
+  const [{ awaitCompaction }, { systemClock }] = await Promise.all([
+    import("../../admin/route/compaction.ts"),
+    import("../../client/base/clock.ts"),
+  ]);
+  const lines = waitingLines(io);
+  await awaitCompaction({
+    revision: oldest,
+    clock: systemClock(),
+    hasTakenEffect: async () => (await kv.historyState()).oldest >= oldest,
+    onWait: (text) => lines.say(text, null),
+  }).finally(lines.erase);
+  return oldest;
 }
 
 /** In JSON, revisions are strings. */

@@ -506,16 +506,18 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Deletes the history before `revision`. The store waits until the changes are 30 seconds old, so that running
-   * watches and reads can continue. It needs all rights. If a default quota is set, compaction requires a proposal
-   * instead.
+   * Schedules the deletion of the history before `revision`. The changes stay readable until they are 30 to 40 seconds
+   * old, so that running watches and reads can continue. To know that they are gone, wait until `historyState` reports
+   * the returned revision, as in the example. It needs all rights. If a default quota is set, compaction requires a
+   * proposal instead.
    * @returns the oldest revision that can still be read after that. It is higher than `revision` if more history was
    *   already deleted.
    * @throws QuorateError NOT_PERMITTED, FUTURE_REVISION, and the errors of `put`, except CONFLICT
    * @example
    * ```ts
    * const { revision } = await kv.historyState();
-   * await kv.compact(revision);
+   * const oldest = await kv.compact(revision);
+   * while ((await kv.historyState()).oldest < oldest) await new Promise((resolve) => setTimeout(resolve, 1_000));
    * ```
    */
   async compact(revision: bigint, options: WriteOptions = {}): Promise<bigint> {

@@ -105,6 +105,7 @@ test.skipIf(process.platform !== "linux")(
     const refused = await alice.run("kv compact --all --cluster q/cluster.json");
     expect(refused).toMatchObject({ code: 4, stderr: expect.stringContaining("kv compact --all --propose") });
     expect(await approved((await proposed("kv compact --all")).id)).toBe("done");
+    await expect(kv.get("names/elm", { revision: 1n })).rejects.toMatchObject({ code: "COMPACTED" });
 
     expect((await proposed("kv client grant bob --write x/")).review).toMatch(/and removes: read every[^"]*"bob\/"/);
     expect(await approved((await proposed("kv client grant bob --add --write x/")).id)).toBe("done");

@@ -52,8 +52,9 @@ function commandsFor(cluster: FakeCluster) {
   writeFileSync(folder.in("cluster.json"), clusterFileText(cluster.file));
   writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
   const network: Network = { transport: cluster, fetch };
-  return (argv: readonly string[], options: Parameters<typeof testIo>[0] = {}) =>
+  const kv = (argv: readonly string[], options: Parameters<typeof testIo>[0] = {}) =>
     run(["--cluster", folder.in("cluster.json"), "--timeout", "20s", ...argv], { ...options, network });
+  return Object.assign(kv, { cluster });
 }
 
 const LEASE = "00000000075bcd15";
@@ -101,8 +102,18 @@ describe("the CLI at protocol level 2", () => {
       out: "",
       err: "kv: not found: no version of none is kept\n",
     });
+    // The grace period ends only after the command has seen that the history is still there.
+    const { historyState } = Kv.prototype;
+    const asked = vi.spyOn(Kv.prototype, "historyState").mockImplementationOnce(async function (this: Kv) {
+      const before = await historyState.call(this);
+      kv.cluster.aheadMs = 40_000;
+      await this.now();
+      return before;
+    });
+    onTestFinished(() => asked.mockRestore());
     for (const _ of ["first", "again"]) {
       expect((await kv(["compact", "2", "-o", "json"])).out).toBe('{"oldest":"2"}\n');
+      expect((await kv(["get", "a", "--revision", "1"])).err).toContain("[COMPACTED]");
     }
     expect(await kv(["compact"])).toMatchObject({ code: 2, err: expect.stringContaining("--all") });
     expect(await kv(["compact", "1"])).toEqual({
@@ -112,11 +123,11 @@ describe("the CLI at protocol level 2", () => {
     });
     expect(await kv(["retention", "show"])).toEqual({
       code: 0,
-      out: "revisions 0 to 3 can be read\nkeep at most 3600 seconds of history, 1000000 changes, 1073741824 bytes\n",
+      out: "revisions 2 to 3 can be read\nkeep at most 3600 seconds of history, 1000000 changes, 1073741824 bytes\n",
       err: "",
     });
     expect((await kv(["retention", "show", "-o", "json"])).out).toBe(
-      '{"oldest":"0","revision":"3","seconds":3600,"changes":1000000,"bytes":1073741824}\n',
+      '{"oldest":"2","revision":"3","seconds":3600,"changes":1000000,"bytes":1073741824}\n',
     );
   });
 
