@@ -165,6 +165,8 @@ const statusSchema = z.object({
     })
     .nullable()
     .optional(),
+  /** How far the cluster's time is ahead of this replica's clock. */
+  timeAheadMs: z.number().min(0).max(Number.MAX_SAFE_INTEGER).optional(),
   alarms: z
     .array(z.object({ code: z.string().max(64), detail: z.string().max(1_000), sinceMs: count }))
     .max(100)

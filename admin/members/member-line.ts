@@ -12,13 +12,13 @@ import {
   type Transport,
   UNENCRYPTED,
 } from "../../client/base/ports.ts";
-import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
+import { type Digest, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import { SEALED_PER_CONNECTION_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type Identity, publicKeysBytes, sharedMacKey } from "../../protocol/crypto/identity.ts";
-import { authorizationText } from "../../protocol/gateway/admin-request.ts";
+import { authorizationText, UNTIMELY } from "../../protocol/gateway/admin-request.ts";
 import { encodeSignal } from "../../protocol/gateway/capabilities.ts";
 import {
   authStatement,
@@ -39,7 +39,7 @@ const BUSY_PAUSE_MS = 250;
 const PROGRESS_MS = 100;
 /** The gateway closes a connection on which it hears nothing, and its own pings wait behind a large answer. */
 const PING_MS = 5_000;
-/** Limits how far ahead a member's clock may be, so that a stolen key cannot collect signed requests for later use. */
+/** A later time of a member is not signed, so that a stolen key cannot collect signed requests for later use. */
 const AHEAD_MS_MAX = 60 * 60_000;
 
 export interface MemberRequest {
@@ -86,12 +86,19 @@ interface Call {
   /** The retry delay after a "busy" response. */
   pause: Scheduled | null;
   lostOnce: boolean;
+  /** The member has refused the request's time once. */
+  untimelyOnce: boolean;
 }
 
 const TIMED_OUT: MemberProblem = { problem: "no answer in time", cause: "timeout" };
 const CANCELLED: MemberProblem = { problem: "request was cancelled", cause: "unreachable" };
 const UNEXPECTED: MemberProblem = { problem: "sent an unexpected response", cause: "invalid" };
 const OTHER_KEY: MemberProblem = { problem: "has a different key, or rejected this client's proof", cause: "invalid" };
+
+const OTHER_TIME: MemberProblem = {
+  problem: "has a clock that differs from this machine's by more than a minute; check both",
+  cause: "invalid",
+};
 
 export class MemberLine {
   readonly #member: Member;
@@ -101,8 +108,8 @@ export class MemberLine {
   /** The next expected handshake frame; null once connected. */
   #expected: "HELLO" | "WELCOME" | null = "HELLO";
   #lastId = 0;
-  /** The member's time minus the monotonic clock. */
-  #originMs = 0;
+  /** The member's time minus the monotonic clock. Null if this machine's clock is used instead. */
+  #originMs: number | null = null;
   /** Runs while requests with a `flow` are open. */
   #progressTimer: Scheduled | null = null;
   /** The bytes of the arriving frame that were reported. */
@@ -128,7 +135,7 @@ export class MemberLine {
       });
       flow?.signal.addEventListener("abort", () => this.#giveUp(call, CANCELLED), { once: true });
       if (flow) this.#watchProgress();
-      const call: Call = { request, resolve, timer, sent: null, pause: null, lostOnce: false };
+      const call: Call = { request, resolve, timer, sent: null, pause: null, lostOnce: false, untimelyOnce: false };
       this.#calls.add(call);
       this.#advance();
     });
@@ -220,7 +227,7 @@ export class MemberLine {
     const { crypto, cluster, clock, identity: keys, sign } = this.#options;
     const { id: replica, boxKey } = this.#member;
     const { path, body = EMPTY } = call.request;
-    const timestampMs = Math.ceil(this.#originMs + clock.monotonicMs());
+    const timestampMs = Math.ceil(this.#originMs === null ? clock.wallMs() : this.#originMs + clock.monotonicMs());
     const signed = { cluster, replica, timestampMs, path, body };
     const authorization = authorizationText(signed, { keys, sign });
     const { message, open } = sealRequest(crypto, { cluster, replica, boxKey }, { path, authorization, body });
@@ -258,11 +265,8 @@ export class MemberLine {
       return;
     }
     const timeMs = timeIn(crypto, cluster, nonce) ?? clock.wallMs();
-    if (timeMs > clock.wallMs() + AHEAD_MS_MAX) {
-      this.#fail({ problem: "has a clock that is more than an hour ahead of this machine's", cause: "invalid" });
-      return;
-    }
-    this.#originMs = timeMs - clock.monotonicMs();
+    // A member also accepts the time of its clock, which is right even while the cluster's time is ahead.
+    this.#originMs = timeMs > clock.wallMs() + AHEAD_MS_MAX ? null : timeMs - clock.monotonicMs();
     this.#pingedMs = clock.monotonicMs();
     this.#expected = "WELCOME";
     // Use a random session number far below real ones, so that this connection does not replace a session's.
@@ -289,10 +293,25 @@ export class MemberLine {
         this.#advance();
       });
     } else if (!call || !answer) this.#fail(outcome === "unreadable" ? OTHER_KEY : UNEXPECTED);
+    else if (isUntimely(answer)) this.#onUntimely(call);
     else if (answer.body.length > call.request.bytesMax)
       this.#end(call, { problem: "sent an oversized response", cause: "invalid" });
     else this.#end(call, { problem: null, ...answer });
   }
+
+  /** The cluster's time runs slowly while it is ahead, so the time of an old HELLO may no longer fit. */
+  #onUntimely(call: Call): void {
+    if (call.untimelyOnce) {
+      this.#end(call, OTHER_TIME);
+      return;
+    }
+    call.untimelyOnce = true;
+    this.#drop();
+  }
+}
+
+function isUntimely({ status, body }: SealedAnswer): boolean {
+  return status !== 200 && latin1(body.subarray(0, UNTIMELY.length)) === UNTIMELY;
 }
 
 function problemOf({ code, reason }: ChannelClosed): MemberProblem {

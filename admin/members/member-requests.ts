@@ -5,7 +5,8 @@
  * Guarantees:
  * 1. `ask` resolves within its timeout, or when its `flow` is cancelled, and never rejects.
  * 2. Only the holder of the member's key can read a request or produce its answer.
- * 3. A request may arrive more than once: it is sent again after "busy", and if a connection that worked is lost.
+ * 3. A request may arrive more than once: it is sent again after "busy", after a refusal of its time, and if a
+ *    connection that worked is lost.
  * 4. A member's connection stays open for further requests until `close`.
  * 5. Requests with a `flow` have their own connection, so that no other answer waits behind theirs.
  */

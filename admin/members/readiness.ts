@@ -10,6 +10,7 @@ import { aborted, pause } from "../../client/base/cancelling.ts";
 import type { Clock } from "../../client/base/ports.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { roughDurationText, TIME_AHEAD_MS_MAX } from "../../protocol/base/time-ahead.ts";
 import { parseReady, type ReadyAnswer } from "../../protocol/config/member-file.ts";
 import type { Ready } from "../../protocol/membership/reconfiguration.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
@@ -30,6 +31,8 @@ export interface Joining {
   readonly at: Member;
   /** Null if the replica is a member already. */
   readonly invitation: Uint8Array | null;
+  /** How far the replica says that the cluster's time is ahead of its clock. */
+  readonly timeAheadMs?: number | undefined;
 }
 
 /** Like `MemberRequests.ask`; never rejects. */
@@ -66,7 +69,7 @@ export async function readiness(options: ReadinessOptions): Promise<Ready> {
   let polledAt = clock.monotonicMs();
   for (;;) {
     const { view, member, at } = joining;
-    const told = await askReady(options, at);
+    const told = await askReady(options, joining);
     if (typeof told !== "string") {
       const mine = told.replica === member.id && told.view === view.digest;
       if (mine && options.accepts(told.ready)) return told.ready;
@@ -94,11 +97,16 @@ async function invited({ ask, readJoining }: ReadinessOptions): Promise<Joining>
 }
 
 /** Returns the READY, or a string that says why there is none. */
-async function askReady({ ask }: ReadinessOptions, member: Member): Promise<ReadyAnswer | string> {
+async function askReady(
+  { ask }: ReadinessOptions,
+  { at: member, timeAheadMs = 0 }: Joining,
+): Promise<ReadyAnswer | string> {
   const answer = await ask(member, { path: "/ready", ...LIMITS });
   if (answer.problem !== null) {
     return `it is not responding at ${member.host} (${answer.problem}); its client port opens when it has fetched the state`;
   }
+  if (answer.status === 404 && timeAheadMs > TIME_AHEAD_MS_MAX)
+    return `it says that its clock is ${roughDurationText(timeAheadMs)} behind the cluster's time`;
   if (answer.status === 404) return FETCHING;
   return parseReady(textOf(answer.body) ?? "") ?? `it sent an unexpected response (HTTP ${answer.status})`;
 }

@@ -8,6 +8,7 @@ import { counted, quoted, timeText } from "../../client/base/text.ts";
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_SUPPORTED_MIN, SINCE } from "../../protocol/base/levels.ts";
+import { roughDurationText } from "../../protocol/base/time-ahead.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
@@ -371,7 +372,9 @@ class DryRun implements NamedView {
 function timeRefusals({ number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">, nowMs: number): Finding[] {
   const madeMs = Math.floor(number / 1_000);
   if (madeMs > nowMs + PROPOSAL_AHEAD_MS_MAX) {
-    const text = `it is dated ${timeText(madeMs)}, more than 10 minutes ahead; check the clocks`;
+    const left = roughDurationText(madeMs - nowMs - PROPOSAL_AHEAD_MS_MAX);
+    const todo = "check the clocks; if kv status shows that the cluster's time is ahead, approve it online";
+    const text = `it is dated ${timeText(madeMs)}, more than 10 minutes ahead, so it is refused here for ${left}; ${todo}`;
     return [{ code: "NUMBER_AHEAD", text }];
   }
   if (notAfterMs - madeMs > PROPOSAL_VALID_MS_MAX)

@@ -16,7 +16,7 @@ import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { NAMED_KEY_BYTES } from "../../protocol/governance/names.ts";
-import { statementsOf } from "../../protocol/governance/proposal.ts";
+import { type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
@@ -35,15 +35,17 @@ import {
   type Statement,
 } from "../../protocol/ordering/administration.ts";
 import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
-import { DONE, firstOf, isOpen, stateOf, withInvitations, withViewChanges } from "../ballots/progress.ts";
+import { DONE, firstOf, isOpen, remaining, stateOf, withInvitations, withViewChanges } from "../ballots/progress.ts";
 import type { FinishOptions, StepInfo } from "../ballots/proposal-info.ts";
 import { progressOf, type Sources } from "../ballots/survey.ts";
 import type { Approved } from "../ballots/tally.ts";
 import { type AskMember, readiness } from "../members/readiness.ts";
+import { requireNoLead } from "../members/time-ahead.ts";
 import { hasLostNextKey, statusOf, warningsBefore } from "../reads/absence.ts";
 import { asUnknown } from "../reads/read-present.ts";
 import { type Finding, isRisk } from "../review/finding.ts";
 import { seatKeysOf } from "../review/parties.ts";
+import { reconfigurationsIn } from "../review/plan.ts";
 import { requireApprovable } from "../review/review.ts";
 import { requireEverybody, requireLevelOf } from "./releases.ts";
 
@@ -66,6 +68,12 @@ export async function requireReleases(
 ): Promise<void> {
   if (level !== null)
     await requireEverybody((member) => statusOf(parts, member), reachedView(parts.known()), { level, without });
+}
+
+/** @throws QuorateError REFUSED if a step needs a READY, and the cluster's time is too far ahead for one */
+export async function requireReadyTime(parts: FinishParts, steps: readonly Step[]): Promise<void> {
+  if (reconfigurationsIn(steps).some(({ change }) => awaitsReady(change)))
+    await requireNoLead((member) => statusOf(parts, member), reachedView(parts.known()));
 }
 
 /** Whether the steps only change the view and give names, which can be repeated. */
@@ -101,10 +109,12 @@ export class Finisher {
    * @throws QuorateError, with `step`, `stepsDone` and any `proposal` in its detail
    */
   async run(): Promise<readonly StepInfo[]> {
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       const index = this.#next();
       try {
         if (this.#isDone()) return this.#steps;
+        // Before the first step, so that a change is not left half done for as long as the time is ahead.
+        if (isFirst) await requireReadyTime(this.#parts, remaining(this.#approved.proposal, this.#steps));
         await this.#carryOut(index);
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
@@ -249,8 +259,10 @@ export class Finisher {
           const message = `replica ${member.id} no longer has the new key; restore it, or start again with kv init --rotate-key`;
           throw new QuorateError("REFUSED", message, { reason: "NEXT_KEY_LOST" });
         }
-        requireLevelOf(await statusOf(this.#parts, at), level);
-        return { view: reached, member, at, invitation };
+        await requireReadyTime(this.#parts, [signed]);
+        const status = await statusOf(this.#parts, at);
+        requireLevelOf(status, level);
+        return { view: reached, member, at, invitation, timeAheadMs: status?.timeAheadMs };
       },
       accepts: (ready: Ready) =>
         "view" in changedView(crypto, view, { change: { ...change, ready } as Change, instance: ready.instance }),

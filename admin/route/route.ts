@@ -13,6 +13,7 @@ import type { CallOptions } from "../../client/base/kv-types.ts";
 import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { roughDurationText, TIME_AHEAD_MS_MAX } from "../../protocol/base/time-ahead.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { PROPOSAL_VALID_MS_MAX, type Proposal, type Step } from "../../protocol/governance/proposal.ts";
 import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
@@ -41,7 +42,7 @@ import {
   routineDraft,
   signSteps,
 } from "./draft.ts";
-import { closed, Finisher, type FinishParts, givesSeat, requireReleases } from "./finish.ts";
+import { closed, Finisher, type FinishParts, givesSeat, requireReadyTime, requireReleases } from "./finish.ts";
 import { checkChange } from "./options.ts";
 import { endsAccess, OWN_REVOCATION } from "./own-access.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
@@ -137,15 +138,16 @@ export class Route {
     return this.session.chain.newest;
   }
 
-  /** Runs `run` with a signal that `close` also aborts. */
+  /** Runs `run` with a recent reading of the cluster's time, and a signal that `close` also aborts. */
   async call<O extends CallOptions, T>(options: O, run: (options: O & WaitOptions) => Promise<T>): Promise<T> {
     const { timeoutMs = this.#timeoutMs } = options;
     try {
-      return await withAnySignal([options.signal, this.#closing.signal], (signal) =>
-        run({ ...options, timeoutMs, signal }),
-      );
+      return await withAnySignal([options.signal, this.#closing.signal], async (signal) => {
+        await this.session.rereadTime({ timeoutMs, signal });
+        return await run({ ...options, timeoutMs, signal });
+      });
     } catch (error) {
-      if (!this.#closing.signal.aborted) throw error;
+      if (!this.#closing.signal.aborted) throw this.#withLead(error);
       const { outcome } = error instanceof QuorateError ? error.detail : {};
       throw new QuorateError("CLOSED", "the connection was closed", outcome ? { outcome } : {}, error);
     }
@@ -210,6 +212,7 @@ export class Route {
       if (decides && draft.review.warnings.includes(OWN_REVOCATION))
         throw new QuorateError("INVALID_ARGUMENT", OWN_REVOCATION.text, { reason: OWN_REVOCATION.code });
       await requireReleases(this.parts, draft.review.raisesLevelTo, options);
+      if (decides) await requireReadyTime(this.parts, draft.proposal.steps);
     });
   }
 
@@ -234,6 +237,7 @@ export class Route {
       requireAdministrators(this.view, this.voters);
       await this.consent(draft, options, { decides: true });
       // Dated now, because the user may have taken long to confirm.
+      await this.session.rereadTime(options);
       const times = { nowMs: this.session.clusterMs, highest: draft.highest };
       const validMs = options.validMs ?? this.#validMs(draft, options);
       const dated = proposalOf(draft.proposal.steps, times, { validMs });
@@ -285,6 +289,17 @@ export class Route {
     const steps = await new Finisher(this.parts, approved, states, options).run();
     await awaitJointCompactions(this.parts, approved.proposal.steps, options);
     return steps;
+  }
+
+  /**
+   * What was dated by this machine's clock seems to have expired without a reason while the cluster's time is ahead.
+   */
+  #withLead(error: unknown): unknown {
+    if (!(error instanceof QuorateError && /\bexpired\b/.test(error.message))) return error;
+    const aheadMs = this.session.clusterMs - this.parts.clock.wallMs();
+    if (aheadMs <= TIME_AHEAD_MS_MAX) return error;
+    const cause = `the cluster's time is ${roughDurationText(aheadMs)} ahead of this machine's clock; see kv status`;
+    return new QuorateError(error.code, `${error.message}; ${cause}`, error.detail, error);
   }
 
   #draftOf(survey: Survey, proposal: Proposal, states: readonly StepInfo[]): SurveyedDraft {

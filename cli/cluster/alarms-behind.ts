@@ -23,15 +23,18 @@ export async function alarmsBehind(error: unknown, globals: Globals): Promise<re
   try {
     const { askReplicas } = await import("../../admin/members/replica-status.ts");
     const { LEVEL_ALARM } = await import("../../protocol/status.ts");
-    const { alarmLines } = await import("./status-text.ts");
+    const { alarmLines, leadLines } = await import("./status-text.ts");
     const { askerFor } = await import("./asker.ts");
     const cluster = chooseCluster(globals);
     const { editedLines } = await import("./edited-file.ts");
     const asker = await askerFor(globals, cluster);
-    const replicas = await askReplicas(await newestFile(cluster), ANSWER_MS_MAX, asker);
+    const file = await newestFile(cluster);
+    const replicas = await askReplicas(file, ANSWER_MS_MAX, asker);
     const edited = await editedLines(cluster, replicas, { timeoutMs: ANSWER_MS_MAX, asker });
-    if (!ASKED_AFTER.has(error.code)) return edited;
-    return [...edited, ...alarmLines({ replicas }, Date.now(), (code) => code !== LEVEL_ALARM)];
+    const lead = leadLines({ replicas, f: file.f, mode: file.mode });
+    // What is dated by a correct clock has expired too early if the cluster's time is ahead.
+    if (!ASKED_AFTER.has(error.code)) return [...edited, ...(/\bexpired\b/.test(error.message) ? lead : [])];
+    return [...edited, ...alarmLines({ replicas }, Date.now(), (code) => code !== LEVEL_ALARM), ...lead];
   } catch {
     // Do not mask the original error.
     return [];

@@ -5,9 +5,11 @@ import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../admin/members
 import { levelInForce, type StatusAnswer } from "../../admin/members/replica-status.ts";
 import { isVoting } from "../../admin/members/serving.ts";
 import { SPLIT_TEXT, showsSplit } from "../../admin/members/split.ts";
+import { describeLead } from "../../admin/members/time-ahead.ts";
 import { SHORT_ID_DIGITS } from "../../admin/review/rivals.ts";
 import { versionText } from "../../platform/version.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { TIME_AHEAD_ALARM } from "../../protocol/base/time-ahead.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { type Mode, reachableOf } from "../../protocol/ordering/view.ts";
@@ -124,6 +126,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     ...expiryLines(cluster),
     ...recoveryLines(cluster),
     ...alarmLines(cluster, nowMs),
+    ...leadLines(cluster),
   ].map((line) => `${line}\n`);
   return `${sizes}\n${tableText(header, rows)}${below.join("")}`;
 }
@@ -400,6 +403,14 @@ export function recoveryText(recovery: RecoveryStatus): string {
   return parts.join(" · ");
 }
 
+export function leadLines(cluster: Pick<ClusterStatus, "replicas" | "f" | "mode">): string[] {
+  const lead = describeLead(
+    cluster.replicas.map(({ status }) => status),
+    cluster,
+  );
+  return lead === null ? [] : [lead];
+}
+
 export function alarmLines(
   cluster: Pick<ClusterStatus, "replicas" | "needsProposals">,
   nowMs: number,
@@ -410,7 +421,9 @@ export function alarmLines(
       .filter(({ code }) => isWanted(code))
       .map(({ code, detail, sinceMs }) => {
         const since = formatDurationMs(Math.max(0, nowMs - sinceMs));
-        const text = printableText(cluster.needsProposals ? withProposals(detail) : detail);
+        // One member's figures could be a lie, so only `leadLines` states them.
+        const told = code === TIME_AHEAD_ALARM ? "the cluster's time is ahead of its clock" : detail;
+        const text = printableText(cluster.needsProposals ? withProposals(told) : told);
         return `replica ${replica}: ALARM ${printableText(code)}: ${text} (for ${since})`;
       }),
   );
@@ -433,7 +446,8 @@ export function statusLines(cluster: ClusterStatus, nowMs: number): string {
     ...accusedLines(cluster),
     ...uncheckedLines(cluster),
   );
-  return [...lines, ...expiryLines(cluster), ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
+  lines.push(...expiryLines(cluster), ...alarmLines(cluster, nowMs), ...leadLines(cluster));
+  return lines.map((line) => `${time} ${line}\n`).join("");
 }
 
 export function statusJson(cluster: ClusterStatus): string {

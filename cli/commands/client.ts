@@ -6,7 +6,6 @@ import { refuseStars } from "../../client/base/stars.ts";
 import { quotedBytes } from "../../client/base/text.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { bytesOf, EMPTY, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
@@ -21,7 +20,8 @@ import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readInput } from "../input/piped-files.ts";
 import { revokeOwnClient } from "../party/own-clients.ts";
-import { governed, type Invocation, invocationOf, reading } from "../proposal/connection.ts";
+import { clusterTimeMs } from "../proposal/cluster-time.ts";
+import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
 import { clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, parseName, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
@@ -29,7 +29,6 @@ import { parseExpiry } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
-import { administratorsOf } from "../view/administrators.ts";
 import { listCommand } from "./client-list.ts";
 
 interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
@@ -130,7 +129,7 @@ function addCommand(io: Io): Command {
 function grantCommand(io: Io): Command {
   return withRights(settingCommand("grant"))
     .description("grant rights to a client, replacing its existing rights unless --add is given")
-    .argument("[client]", "name or id of a client that already has a grant, instead of its public keys", (word) =>
+    .argument("[client]", "name or id of a client that already has a grant, or a client's public keys", (word) =>
       word.toLowerCase(),
     )
     .option("--add", "keep the client's current rights and, without --expires, their expiry")
@@ -218,32 +217,19 @@ async function granteeOf(
   options: GrantCommandOptions,
   word: string | undefined,
 ): Promise<{ keys: Uint8Array; present?: ClientRights | undefined }> {
-  if (word === undefined) {
-    const keys = keysOf(options);
+  // No name or id is as long as public keys.
+  const isKeys = word?.length === 2 * PUBLIC_KEYS_BYTES && /^[0-9a-f]+$/.test(word);
+  if (word !== undefined && (options.keys ?? options.keyFile) !== undefined)
+    throw usageError("specify either the client's name or its keys");
+  if (word === undefined || isKeys) {
+    const keys = word === undefined ? keysOf(options) : fromHex(word);
     const list = options.add && (await reading(invocation, options, (governance) => governance.clients()));
     return { keys, present: list?.clients.find(({ id, state }) => id === idOf(keys) && state !== "revoked") };
   }
-  if ((options.keys ?? options.keyFile) !== undefined) throw usageError("specify either the client's name or its keys");
   const found = await clientMeant(invocation, options, word);
   if (!found.keys)
     throw usageError(`${word} has all rights from cluster.json; to narrow them, pass its keys with --keys`);
   return { keys: found.keys, present: found };
-}
-
-const OFFLINE_MS = 500;
-
-/** `--sign-only` also works offline: without a quick answer, it uses this machine's clock. */
-async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: ProposeOptions): Promise<number> {
-  const { globals } = invocation;
-  const caller = signOnly === undefined ? invocation : { ...invocation, globals: { ...globals, timeout: OFFLINE_MS } };
-  try {
-    return await governed(caller, { keys: await administratorsOf(caller, adminKey), signs: true }, ({ nowMs }) =>
-      Math.floor(nowMs),
-    );
-  } catch (error) {
-    if (signOnly === undefined || !(error instanceof QuorateError)) throw error;
-    return Date.now();
-  }
 }
 
 function revokeCommand(io: Io): Command {

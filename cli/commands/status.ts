@@ -93,8 +93,9 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         notes:
           "Exit code 3 if the cluster cannot order writes, or is split. If the reports do not show a voting quorum, the command confirms\n" +
           "this with a no-op request. Exit code 4 if the replicas refuse to report. Exit code 5 if the cluster serves, but a member is\n" +
-          "accused or an alarm needs action; with --check also if a member does not vote, or lags. LEVEL_LOW, TIME_AHEAD and the alarms\n" +
-          "of a self-repair need none. With --watch, the last report counts, and Ctrl-C gives 0, or 3 with --count. --timeout limits the\n" +
+          "accused or an alarm needs action; with --check also if a member does not vote, or lags. LEVEL_LOW and the alarms\n" +
+          "of a self-repair need none. Exit code 5 also while the cluster's time is more than 10 s ahead of the clocks; the last line\n" +
+          "says what is refused, and for how long. With --watch, the last report counts, and Ctrl-C gives 0, or 3 with --count. --timeout limits the\n" +
           "wait for each replica (default: 2s).\n" +
           "LAG is the number of instances by which a replica trails the most advanced one. NAME appears if members have names and a\n" +
           "quorum confirms them. -o table adds CHECKPOINT (the latest one; + while another is in progress), LOG (instances retained),\n" +

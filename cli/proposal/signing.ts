@@ -21,6 +21,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { SIGN_ONLY_VALID_MS, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
+import { clusterTimeMs } from "./cluster-time.ts";
 import { type Command, governed } from "./connection.ts";
 import { findingsText, previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { type Outcome, ownCommand, printResult, screenText } from "./text.ts";
@@ -76,7 +77,8 @@ export async function signChange(command: Command, submission: Submission): Prom
   ) {
     // So an offline key can begin a change. The next signer sees the online review.
     checkChange(change);
-    const draft = routineDraft(nodeCrypto, change, { chain, nowMs: Date.now(), highest: 0 }, { validMs });
+    const nowMs = await clusterTimeMs(command, command.options);
+    const draft = routineDraft(nodeCrypto, change, { chain, nowMs, highest: 0 }, { validMs });
     await withDialogue(command, words, (options) => consent(draft, options));
     return await writeSteps(command, signOnly, draft.view, await signSteps(nodeCrypto, draft, { keys }));
   }

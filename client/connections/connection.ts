@@ -47,6 +47,7 @@ import {
 import type { Credentials } from "./credentials.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { RepeatedQuestion } from "./repeated-question.ts";
+import { TOLD_TIME_AGE_MS, ToldTime } from "./told-time.ts";
 import { type Uploaded, Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
@@ -106,6 +107,9 @@ export interface ConnectionEvents {
   onFault(position: number, fault: ConnectionFault): void;
 }
 
+const REREAD_TURN_MS = 2_000;
+const REREADS_TIME: ConnectionFault = { code: "TIMEOUT", message: "is reconnecting", definite: false };
+
 export interface ViewPosition {
   readonly position: number;
   readonly view: number;
@@ -143,7 +147,7 @@ export class Connection {
   #greetedAt = 0;
   /** The time from AUTH to WELCOME: at least one round trip. */
   handshakeMs = 0;
-  #clusterTimeMs: number | null = null;
+  readonly #toldTime: ToldTime;
   /** True if a different replica answers at the member's address. */
   #misplaced = false;
   /** The newest view that the replica claims, without proof. */
@@ -171,6 +175,7 @@ export class Connection {
     this.#place = options.place;
     this.member = options.member;
     this.dialled = options.member;
+    this.#toldTime = new ToldTime(options.clock);
   }
 
   /** Whether the gateway has accepted this client, so `send` can reach the replica. */
@@ -193,7 +198,7 @@ export class Connection {
    * authenticates the HELLO.
    */
   get clusterTimeMs(): number | null {
-    return this.#clusterTimeMs;
+    return this.#toldTime.baseMs;
   }
 
   /** The newest fault, or null while the replica answers. */
@@ -257,9 +262,22 @@ export class Connection {
   }
 
   look(stepMs: number): void {
-    if (this.#heartbeat?.tick(stepMs) !== false) return;
+    if (this.#heartbeat?.tick(stepMs) === false) this.#redial(SILENT);
+    // The connections take turns, so that a quorum stays connected.
+    else this.rereadTime(this.#toldTime.ageMsMax + this.#place.position * REREAD_TURN_MS);
+  }
+
+  /** Redials if the cluster's time was read too long ago, because only a HELLO tells it. */
+  rereadTime(ageMsMax = TOLD_TIME_AGE_MS): void {
+    if (!this.#ready || this.#toldTime.ageMs < ageMsMax) return;
+    // On a slow link, a large frame that is interrupted each time would never arrive.
+    const isSending = this.uploads?.isBusy || (this.#channel?.queuedBytes ?? 0) > 0;
+    if (!isSending && !this.receives(this.#options.clock.monotonicMs())) this.#redial(REREADS_TIME);
+  }
+
+  #redial(cause: ConnectionFault): void {
     this.#attempts = 0;
-    this.#fail(SILENT);
+    this.#fail(cause);
   }
 
   /** Whether this replica produced the reply, regardless of which one forwarded it. */
@@ -498,7 +516,7 @@ export class Connection {
     this.handshakeMs = this.#options.clock.monotonicMs() - this.#greetedAt;
     this.#timer?.cancel();
     this.#timer = null;
-    this.#clusterTimeMs = this.#greetedTimeMs;
+    this.#toldTime.take(this.#greetedTimeMs);
     channel.send(encodeSignal("ASK_LEADER"));
     this.uploads = new Uploads(channel, this.#options.clock, this.handshakeMs);
     this.#heartbeat = new Heartbeat(channel, (events) => this.#options.transport.open(this.dialled, events));

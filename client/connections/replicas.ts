@@ -23,9 +23,7 @@ import {
 } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
 import { SlowLinkBudget } from "./slow-link-budget.ts";
-
-/** Clock offsets up to this size are not corrected. */
-export const CLOCK_TOLERANCE_MS = 5_000;
+import { CLOCK_TOLERANCE_MS } from "./told-time.ts";
 
 const NO_GRANT_TEXT =
   "this key is not authorized as a client: it has no grant, or its grant was revoked or has expired; " +
@@ -241,7 +239,11 @@ export class Replicas {
    * clocks"). It is the median of at least 2f+1 reports, so f faulty replicas cannot skew it.
    */
   get clockCorrectionMs(): number {
-    const told = this.#connections.map(({ clusterTimeMs }) => clusterTimeMs).filter((time) => time !== null);
+    // The readings of lost connections may be stale, so they count only while the others are too few.
+    const isEnough = this.readyCount >= this.#view.witnesses;
+    const told = this.#connections.flatMap(({ ready, clusterTimeMs }) =>
+      ready || !isEnough ? (clusterTimeMs ?? []) : [],
+    );
     if (told.length < this.#view.witnesses) return 0;
     const median = told.sort((a, b) => a - b)[Math.floor((told.length - 1) / 2)] as number;
     const correctionMs = Math.round(median + this.#clock.monotonicMs() - this.#clock.wallMs());

@@ -85,6 +85,11 @@ export class Uploads {
     return this.#unsent.length > 0;
   }
 
+  /** Whether the gateway has yet to receive a part of any upload. */
+  get isBusy(): boolean {
+    return this.queued || this.#unacknowledged.length > 0;
+  }
+
   /** Whether a part of this request still waits here. */
   holds(request: Uploaded): boolean {
     return this.#unsent.some((upload) => upload.request === request);

@@ -7,6 +7,7 @@
  * 3. A call ends early only with a reason that a correct replica has given (declines.ts).
  * 4. It holds at most one answer of each member, and verifies at most one signature for each request that it sent.
  */
+
 import { latin1, textOf } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
@@ -22,6 +23,7 @@ import { afterAwake } from "../base/clock.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import type { Scheduled } from "../base/ports.ts";
 import type { Poll, PollEvents, Polls, Surroundings } from "../requests/polls.ts";
+import { credibleMaximum } from "../requests/quorum.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { declinedError, membersToBelieve, type Reason } from "./declines.ts";
 
@@ -78,7 +80,7 @@ interface MemberState {
   /** The member's last valid signature; later failures do not clear it. */
   signed: { readonly text: string; readonly signature: Uint8Array; values: readonly Uint8Array[] | null } | null;
   said: Reason | "SIGNED" | "NOT_READY" | "INVALID" | null;
-  oldest: number;
+  figure: number;
   /** Whether the member was asked for the values in this round. */
   askedForValues: boolean;
   waiting: boolean;
@@ -140,7 +142,7 @@ class Collection implements PollEvents {
       position,
       signed: null,
       said: null,
-      oldest: 0,
+      figure: 0,
       askedForValues: false,
       waiting: false,
       retryMs: RETRY_MS_MIN,
@@ -204,7 +206,7 @@ class Collection implements PollEvents {
     const answer = answerIn(result);
     if (typeof answer === "string") return answer;
     if (answer.type === "declined") {
-      heard.oldest = answer.oldest;
+      heard.figure = answer.figure;
       return answer.reason;
     }
     const { text, signature, values } = answer;
@@ -230,9 +232,10 @@ class Collection implements PollEvents {
       if (said === "NOT_READY") {
         if (alike.length >= view.quorum) this.#explain();
       } else if (alike.length >= membersToBelieve(said, view)) {
-        // Take the W-th highest value, which faulty replicas cannot inflate.
-        const oldest = alike.map((heard) => heard.oldest).sort((a, b) => b - a)[view.weakQuorum - 1];
-        this.failed(declinedError(said, oldest));
+        const figures = alike.map(({ figure }) => figure);
+        // Replicas of the last release state no lead. Among too few that do, a liar could shorten it.
+        const isUnsure = said === "TIME_AHEAD" && figures.filter((figure) => figure > 0).length < view.witnesses;
+        this.failed(declinedError(said, isUnsure ? 0 : credibleMaximum(view, figures)));
         return;
       }
     }

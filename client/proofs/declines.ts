@@ -2,11 +2,13 @@
  * Why replicas decline to sign, how many must give each reason, and the resulting errors. No error text comes from a
  * replica.
  */
+
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
+import { TIME_AHEAD_ADVICE, TIME_AHEAD_MS_MAX, timeAheadText } from "../../protocol/base/time-ahead.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX } from "../../protocol/proofs/note.ts";
-import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_SCANNED_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
+import { type Decline, NOTE_SCANNED_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
 import { levelTooLow } from "../base/results.ts";
 
 /** LEVEL_TOO_LOW means that the replica does not support the `sign` command. */
@@ -25,8 +27,8 @@ export function membersToBelieve(reason: Reason, { n, quorum }: View): number {
 
 const SIZES = `${NOTE_ENTRIES_MAX} entries, ${NOTE_BYTES_MAX / 1024} KiB of text and ${NOTE_VALUE_BYTES_MAX / 2 ** 20} MiB of values`;
 
-/** `oldest` applies only to COMPACTED. */
-export function declinedError(reason: Reason, oldest = 0): QuorateError {
+/** `figure` is that of the replicas' answers (protocol/proofs/sign.ts). */
+export function declinedError(reason: Reason, figure = 0): QuorateError {
   const refused = (message: string): QuorateError => new QuorateError("REFUSED", message, { reason });
   switch (reason) {
     case "NOT_PERMITTED":
@@ -37,8 +39,8 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
     case "COMPACTED":
       return new QuorateError(
         reason,
-        `the history for this receipt has been compacted; the oldest revision that can be signed is ${oldest}; the current keys can always be signed`,
-        { oldest: BigInt(oldest) },
+        `the history for this receipt has been compacted; the oldest revision that can be signed is ${figure}; the current keys can always be signed`,
+        { oldest: BigInt(figure) },
       );
     case "BEFORE_STAMPS":
       return refused(`the revision predates level ${SINCE.stamps} and has no timestamp; ask for a later revision`);
@@ -53,7 +55,9 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
       return refused("the revision was not the latest one at that time; request a matching revision and time");
     case "TIME_AHEAD":
       return refused(
-        `the cluster's time is more than ${NOTE_AHEAD_MS_MAX / 1_000} s ahead of the replicas' clocks, so they sign nothing; see kv status`,
+        figure > TIME_AHEAD_MS_MAX
+          ? `${timeAheadText(figure, "receipts and updates of mirrors")}; ${TIME_AHEAD_ADVICE}`
+          : `the time to be signed is more than ${TIME_AHEAD_MS_MAX / 1_000} s ahead of the replicas' clocks; see kv status`,
       );
     case "OTHER_HISTORY":
       return refused("too many replicas have the alarm OTHER_HISTORY, and sign nothing until it clears; see kv status");

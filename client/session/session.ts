@@ -182,6 +182,16 @@ export class Session {
     return this.#options.clock.wallMs() + this.#replicas.clockCorrectionMs;
   }
 
+  /**
+   * Brings `clusterMs` up to date. The cluster's time may have jumped since the connections were made, which no reply
+   * shows. @throws the errors of `ready`
+   */
+  async rereadTime(options: WaitOptions): Promise<void> {
+    const { readyCount, connections } = this.#replicas;
+    for (const connection of connections) connection.rereadTime();
+    if (this.#replicas.readyCount < readyCount) await this.ready(options);
+  }
+
   get replicas(): ReplicaState[] {
     return this.#replicas.states;
   }

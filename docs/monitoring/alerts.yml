@@ -272,12 +272,20 @@ groups:
           todo: Stop other workloads on this machine, or use a faster one.
 
       - alert: QuorateClockWrong
-        expr: abs(quorate_clock_error_seconds) > 0 or quorate_time_ahead_seconds > 5
+        expr: abs(quorate_clock_error_seconds) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the others by {{ $value }} seconds"
           todo: Correct the clock with NTP.
+
+      - alert: QuorateTimeAhead
+        expr: quorate_time_ahead_seconds > 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster's time is {{ $value }} seconds ahead of {{ $labels.instance }}, which signs no receipts"
+          todo: Ask kv status for how long, and follow "Correct a wrong clock" in docs/operating/troubleshooting.md.
 
       - alert: QuorateLogLinesLost
         expr: increase(quorate_log_lines_lost_total[10m]) > 0

@@ -59,6 +59,9 @@ export function parseAuthorization(text: string): Authorization | null {
 
 export const SEAL = "encrypt and sign the request, as kv does";
 
+/** Clients recognize this refusal by its text, so it must not change. */
+export const UNTIMELY = "the request's timestamp is too far from the current time; check the clocks";
+
 export interface SignedGet {
   readonly path: string;
   /** The text after the question mark, or empty. */
@@ -92,8 +95,7 @@ export function refusalOf(
   if (!claim || !sealed) return SEAL;
   const { keys, timestampMs, signature } = claim;
   const fits = (ms: number | null = null): boolean => ms !== null && Math.abs(ms - timestampMs) <= ADMIN_REQUEST_MS_MAX;
-  if (!fits(nowMs()) && !fits(toldMs?.()))
-    return "the request's timestamp is too far from the current time; check the clocks";
+  if (!fits(nowMs()) && !fits(toldMs?.())) return UNTIMELY;
   const why = refuses(keys);
   if (why !== null) return why;
   const url = query === "" ? path : `${path}?${query}`;

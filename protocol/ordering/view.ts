@@ -122,6 +122,10 @@ export function weakQuorumOf({ f, mode }: { f: number; mode: Mode }): number {
   return mode === "bft" ? f + 1 : 1;
 }
 
+export function witnessesOf({ f, mode }: { f: number; mode: Mode }): number {
+  return mode === "bft" ? 2 * f + 1 : 1;
+}
+
 export function reachableOf({ n, f }: { n: number; f: number }): number {
   return n - f;
 }
@@ -168,7 +172,7 @@ export function viewOf(crypto: VerifyingCrypto, options: ViewOptions): View {
     quorum: quorumOf({ n, f, mode }),
     weakQuorum: weakQuorumOf({ f, mode }),
     blocking: n - quorumOf({ n, f, mode }) + 1,
-    witnesses: mode === "bft" ? 2 * f + 1 : 1,
+    witnesses: witnessesOf({ f, mode }),
     rememberers: n - quorumOf({ n, f, mode }) + (mode === "bft" ? Math.max(f, 1) : 1),
     consulted: mode === "bft" ? n - quorumOf({ n, f, mode }) + f : n - f - 1,
     rootWitnesses: mode === "bft" ? f : 0,

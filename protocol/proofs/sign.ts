@@ -16,10 +16,6 @@ export const NOTE_VALUE_BYTES_MAX = 4 * 1024 * 1024;
 export const NOTE_SCANNED_MAX = 100_000;
 /** Up to this size, every replica sends the values with its note. Above it, only `Envelope.replier` does. */
 export const SMALL_VALUES_BYTES = 16 * 1024;
-/**
- * Replicas refuse to sign a time further ahead than this, because such a note would still look fresh when it is stale.
- */
-export const NOTE_AHEAD_MS_MAX = 10_000;
 
 /**
  * What a client wants signed. The ranges are non-empty, ascending and disjoint. A null `timeMs` means the revision's
@@ -90,7 +86,7 @@ export const DECLINES = [
   "NOTE_TOO_LARGE",
   /** The revision was not the newest one at this time. */
   "WRONG_TIME",
-  /** The time is ahead of the replica's clock. */
+  /** The time is ahead of the replica's clock, so the note would still look fresh when it is stale. */
   "TIME_AHEAD",
   "OTHER_HISTORY",
   "CRASH_MODE",
@@ -113,13 +109,16 @@ const answerSchema = union({
       values: nullable(list(bytes({ max: VALUE_BYTES_MAX }), { max: NOTE_ENTRIES_MAX })),
     },
   ],
-  /** With COMPACTED, `oldest` is the oldest revision that the replica can sign. Otherwise it is 0. */
-  declined: [65, { reason: u32, oldest: u53 }],
+  /**
+   * With COMPACTED, `figure` is the oldest revision that the replica can sign. With TIME_AHEAD, it is how many
+   * milliseconds agreed time is ahead of its clock, or 0 if it does not say. Otherwise it is 0.
+   */
+  declined: [65, { reason: u32, figure: u53 }],
 });
 
 export type SignAnswer =
   | Extract<Infer<typeof answerSchema>, { type: "note" }>
-  | { readonly type: "declined"; readonly reason: Decline; readonly oldest: number };
+  | { readonly type: "declined"; readonly reason: Decline; readonly figure: number };
 
 export function encodeSignAnswer(answer: SignAnswer): Uint8Array {
   return encode(answerSchema, answer.type === "note" ? answer : { ...answer, reason: DECLINES.indexOf(answer.reason) });

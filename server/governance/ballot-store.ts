@@ -40,6 +40,7 @@ export interface BallotStoreOptions {
   readonly cluster: Digest;
   readonly files: BallotFiles;
   readonly chain: () => ViewChain;
+  /** The cluster's time, by which proposals are dated and expire. It may be ahead of the clock. */
   readonly nowMs: () => number;
   readonly logger: DriverLogger;
 }

@@ -3,6 +3,12 @@
  * clock. Checked once a second, so that an alarm can say when the problem began.
  */
 
+import {
+  roughDurationText,
+  TIME_AHEAD_ALARM,
+  TIME_AHEAD_MS_MAX,
+  timeAheadText,
+} from "../../protocol/base/time-ahead.ts";
 import type { Alarm } from "../../protocol/status.ts";
 import type { AgreedTime } from "../consensus/policy/agreed-time.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -32,7 +38,7 @@ export class ClockAlarms {
   /** `time` is null while no replica runs in this process. */
   check(time: Times | null, wallMs: number): void {
     const { aheadMs, clockCorrectionMs } = time ?? { aheadMs: 0, clockCorrectionMs: 0 };
-    this.#set("TIME_AHEAD", wallMs, aheadMs >= AHEAD_MS_MIN ? aheadText(aheadMs) : null);
+    this.#set(TIME_AHEAD_ALARM, wallMs, aheadMs >= AHEAD_MS_MIN ? aheadText(aheadMs) : null);
     this.#wrongChecks = clockCorrectionMs === 0 ? 0 : this.#wrongChecks + 1;
     const wrong = this.#wrongChecks >= ALARM_AFTER_CHECKS;
     this.#set("CLOCK_WRONG", wallMs, wrong ? wrongText(clockCorrectionMs) : null);
@@ -51,21 +57,11 @@ export class ClockAlarms {
 }
 
 function aheadText(aheadMs: number): string {
-  return `the cluster's time is ${durationText(aheadMs)} ahead of the clocks; it advances at half speed until they catch up`;
+  if (aheadMs > TIME_AHEAD_MS_MAX) return timeAheadText(aheadMs, "receipts, new members and key rotations");
+  return `the cluster's time is ${roughDurationText(aheadMs)} ahead of the clocks; it advances at half speed until they catch up`;
 }
 
 function wrongText(correctionMs: number): string {
   const way = correctionMs > 0 ? "behind" : "ahead of";
-  return `this machine's clock is ${durationText(Math.abs(correctionMs))} ${way} those of the other replicas; correct it`;
-}
-
-/** Uses the largest unit that gives at least 2: "90 s", "45 min", "30 h", "12 days". */
-function durationText(ms: number): string {
-  const units = [
-    ["days", 86_400_000],
-    ["h", 3_600_000],
-    ["min", 60_000],
-  ] as const;
-  for (const [unit, unitMs] of units) if (ms >= 2 * unitMs) return `${Math.round(ms / unitMs)} ${unit}`;
-  return `${Math.round(ms / 1_000)} s`;
+  return `this machine's clock is ${roughDurationText(Math.abs(correctionMs))} ${way} those of the other replicas; correct it`;
 }

@@ -3,6 +3,7 @@
 import { BUILD } from "../../platform/version.ts";
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { TIME_AHEAD_MS_MAX } from "../../protocol/base/time-ahead.ts";
 import { readyText } from "../../protocol/config/member-file.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -100,7 +101,8 @@ export class Health implements AdminRoutes {
 
   /**
    * The signed READY of a replica that is joining or rotating its keys. Null if it could not vote, is far behind or has
-   * no recent root. If the newest root is old, starts a checkpoint for a later call to use.
+   * no recent root, and while the cluster's time is ahead. If the newest root is old, starts a checkpoint for a later
+   * call to use.
    */
   ready(): string | null {
     const { host, config, keys } = this.#parts;
@@ -111,9 +113,13 @@ export class Health implements AdminRoutes {
     const identity = present ? keys.next : keys.current;
     if (!proven || !identity || !replica?.core.current || !replica.core.knowsTime || this.#lag > READY_LAG_MAX)
       return null;
+    // Agreed time hardly moves while it is ahead, so a READY with that date would not age. One with the clock's date
+    // would be stale too soon.
+    const { aheadMs, clockMs } = replica.core.time;
+    if (aheadMs > TIME_AHEAD_MS_MAX) return null;
     const { signKey, boxKey } = identity;
     const member = { ...(present ?? config.member), signKey, boxKey };
-    const dated = { instance: proven.instance, root: datedRoot(proven.root, replica.core.time.nowMs) };
+    const dated = { instance: proven.instance, root: datedRoot(proven.root, clockMs) };
     const statement = readyStatement(config.cluster.id, { view: newest.digest, member, ...dated });
     const signature = nodeCrypto.signer(identity.signSeed)(statement);
     return readyText({ view: newest.digest, replica: config.replica, ready: { ...dated, signature } });
@@ -245,7 +251,7 @@ export class Health implements AdminRoutes {
     metrics.clockErrorSeconds = 0 - clockCorrectionMs / 1_000;
     metrics.clientConnections = gateway.connections;
     metrics.history = historyOf(executor);
-    metrics.expiringClients = expiringIn(executor, Date.now()).count;
+    metrics.expiringClients = expiringIn(executor, replica.core.time.nowMs).count;
     metrics.watches = replica.watches.count;
     for (const [result, count] of Object.entries(replica.requestCounts)) metrics.setRequests(result, count);
   }
@@ -396,7 +402,7 @@ function runningStatus({ replica, executor, gateway }: Running) {
     service: executor.runsStore ? "store" : "other",
     history: historyOf(executor),
     usage: usageOf(executor),
-    expiring: expiringIn(executor, Date.now()),
+    expiring: expiringIn(executor, replica.core.time.nowMs),
     watches: replica.watches.count,
     mirrored: replica.trees.status,
     historyDigest: hex(bytesOf(executor.applied.digest)),

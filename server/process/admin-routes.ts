@@ -43,8 +43,9 @@ export function createAdminRoutes(
     ...(certificate ? [certificate] : []),
   ];
   const chain = () => host.views.chain;
-  const ballots = new BallotStore({ ...asked, cluster: cluster.id, files: ballotFiles(dataDir), chain, logger });
-  const countProposals = proposalCounter(ballots, { ...asked, cluster: cluster.id, chain });
+  const voting = { crypto: serverCrypto, cluster: cluster.id, chain, nowMs: () => host.clusterMs };
+  const ballots = new BallotStore({ ...voting, files: ballotFiles(dataDir), logger });
+  const countProposals = proposalCounter(ballots, voting);
   const governance = governanceRoutes({
     ...asked,
     readable: () => host.readable,

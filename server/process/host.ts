@@ -152,6 +152,11 @@ export class Host implements HostView {
     return this.#stage.type === "full" || this.replica?.space.diskFull === true;
   }
 
+  /** The time by which statements and ballots expire. While no replica runs, only this machine's clock is known. */
+  get clusterMs(): number {
+    return this.replica?.core.time.nowMs ?? this.#parts.clock.wallMs();
+  }
+
   /** Whether the client may copy the whole state. While no replica runs, none may. */
   mayReadAll(client: Digest): boolean {
     const stage = this.#stage;
@@ -466,14 +471,13 @@ export class Host implements HostView {
   /** The members, former members that may not know this view yet, and invited replicas. */
   #peersOf(view: View): Peers {
     const { chain } = this.#views;
-    const { clock } = this.#parts;
     const former = formerMembers(chain, view);
-    const invited = this.#invitations.at(clock.wallMs(), chain.newest).filter(({ id }) => !memberOf(view, id));
+    const invited = this.#invitations.at(this.clusterMs, chain.newest).filter(({ id }) => !memberOf(view, id));
     return { view, others: [...former, ...invited] };
   }
 
   invite(bytes: Uint8Array): boolean {
-    const member = this.#invitations.take(bytes, this.#views.chain.newest, this.#parts.clock.wallMs());
+    const member = this.#invitations.take(bytes, this.#views.chain.newest, this.clusterMs);
     const stage = this.#stage;
     if (member && (stage.type === "replica" || stage.type === "transfer")) stage.links.admit(member);
     if (member) this.#guests.add(member.id);
@@ -484,7 +488,7 @@ export class Host implements HostView {
     const stage = this.#stage;
     if (stage.type !== "replica" && stage.type !== "transfer") return;
     const { newest } = this.#views.chain;
-    const invited = this.#invitations.at(this.#parts.clock.wallMs(), newest);
+    const invited = this.#invitations.at(this.clusterMs, newest);
     for (const guest of this.#guests) {
       if (invited.some(({ id }) => id === guest)) continue;
       this.#guests.delete(guest);

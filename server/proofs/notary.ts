@@ -5,10 +5,12 @@
  * 2. Its time is at most the agreed time of a state in the note's view, and so never after the end of that view.
  * 3. A client that may not read all keys of the ranges learns nothing that depends on them, not even from an error.
  */
+
 import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { REQUEST_COST } from "../../protocol/base/limits.ts";
+import { TIME_AHEAD_MS_MAX } from "../../protocol/base/time-ahead.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { EVERYBODY, type Request } from "../../protocol/ordering/request.ts";
@@ -19,7 +21,6 @@ import {
   decodeSign,
   encodeSignAnswer,
   hasSignTag,
-  NOTE_AHEAD_MS_MAX,
   type Question,
   type SignAnswer,
   SMALL_VALUES_BYTES,
@@ -88,7 +89,7 @@ export class Notary {
     const content = this.#obstacle(client, question) ?? this.#content(question, history, facts);
     const { revision } = history;
     if (content === "NOT_READY") return { result: null, revision, cost: facts.cost };
-    const answer = typeof content === "string" ? declined(content, history) : this.#sign(content, replier);
+    const answer = typeof content === "string" ? this.#declined(content, history) : this.#sign(content, replier);
     const cost = facts.cost + (answer.type === "note" ? SIGNATURE_COST : 0);
     return { result: encodeResults([encodeSignAnswer(answer)]), revision, cost };
   }
@@ -137,20 +138,26 @@ export class Notary {
    * still possible.
    */
   #unreached(timeMs: number): "TIME_AHEAD" | "NOT_READY" | null {
-    const { clock, executor } = this.#parts;
-    if (timeMs > clock.wallMs() + this.#replica.core.time.clockCorrectionMs + NOTE_AHEAD_MS_MAX) return "TIME_AHEAD";
+    const { executor } = this.#parts;
+    if (this.#leadOf(timeMs) > TIME_AHEAD_MS_MAX) return "TIME_AHEAD";
     return timeMs > executor.applied.timestampMs ? "NOT_READY" : null;
+  }
+
+  #leadOf(timeMs: number): number {
+    return timeMs - this.#parts.clock.wallMs() - this.#replica.core.time.clockCorrectionMs;
+  }
+
+  #declined(reason: Decline, { compacted }: StoreHistory): SignAnswer {
+    if (reason !== "TIME_AHEAD") return { type: "declined", reason, figure: reason === "COMPACTED" ? compacted : 0 };
+    const leadMs = this.#leadOf(this.#parts.executor.applied.timestampMs);
+    return { type: "declined", reason, figure: Math.max(0, Math.ceil(leadMs)) };
   }
 
   #sign({ note, values }: Content, replier: number): SignAnswer {
     const text = bytesOf(noteText(note));
-    if (text.length > NOTE_BYTES_MAX) return { type: "declined", reason: "NOTE_TOO_LARGE", oldest: 0 };
+    if (text.length > NOTE_BYTES_MAX) return { type: "declined", reason: "NOTE_TOO_LARGE", figure: 0 };
     const areSmall = values.reduce((sum, value) => sum + value.length, 0) <= SMALL_VALUES_BYTES;
     const sendsValues = areSmall || replier === this.#parts.self || replier === EVERYBODY;
     return { type: "note", text, signature: this.#parts.signer(text), values: sendsValues ? values : null };
   }
-}
-
-function declined(reason: Decline, { compacted }: StoreHistory): SignAnswer {
-  return { type: "declined", reason, oldest: reason === "COMPACTED" ? compacted : 0 };
 }

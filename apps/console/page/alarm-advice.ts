@@ -37,7 +37,8 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   STATE_SPLIT: "do not run `kv recover`, and keep your earlier backups: see docs/operating/recovery.md",
   VIEWS_MISSING: "wait, or copy an administrator's `cluster.json.views` to `data/journal/VIEWS` and restart",
   SNAPSHOT_MISSING: "wait, or copy `charter.json` or `data/snapshot` from a founding member and restart",
-  TIME_AHEAD: "no action is needed, but find out why the clocks were ahead: see docs/operating/troubleshooting.md",
+  TIME_AHEAD:
+    "correct the clocks; then wait as long as `kv status` says, or restore the cluster: see docs/operating/troubleshooting.md",
   UNREACHABLE:
     "check `listen.host` and the firewall, that the other replicas are running, and that no copy of this replica is running at its address",
 };

@@ -58,6 +58,11 @@ export class AgreedTime {
     return Math.max(this.#lastMs, this.#context.wallMs);
   }
 
+  /** This replica's clock, as the other members correct it. */
+  get clockMs(): number {
+    return this.#context.wallMs;
+  }
+
   get clockCorrectionMs(): number {
     return this.#context.clockCorrectionMs;
   }

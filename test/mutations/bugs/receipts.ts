@@ -35,8 +35,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: T is at most 10 s ahead of the clock",
     foundBy: "test/unit/proofs/notary.test.ts",
     file: "server/proofs/notary.ts",
-    find: "+ NOTE_AHEAD_MS_MAX)",
-    replace: "+ Number.MAX_VALUE)",
+    find: "this.#leadOf(timeMs) > TIME_AHEAD_MS_MAX",
+    replace: "false",
   },
   {
     name: "note-dated-by-the-upgrade",

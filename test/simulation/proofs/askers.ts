@@ -3,6 +3,7 @@
  * the SDK and a mirror do, and verifies them. Another asks for any pair of revision and time, mostly close to the
  * moment of a change. checkers/notes.ts judges what the replicas sign for them.
  */
+
 import { utf8 } from "../../../client/base/codecs.ts";
 import { Commands } from "../../../client/commands/commands.ts";
 import { Scope } from "../../../client/commands/scope.ts";
@@ -14,10 +15,11 @@ import { trustOf } from "../../../client/proofs/trust.ts";
 import { verifiedReceipt } from "../../../client/proofs/verified-receipt.ts";
 import { prefixEnd } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
+import { TIME_AHEAD_MS_MAX } from "../../../protocol/base/time-ahead.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { checkEvidence } from "../../../protocol/proofs/note-evidence.ts";
 import { isRefusal } from "../../../protocol/proofs/refusal.ts";
-import { NOTE_AHEAD_MS_MAX, type Question } from "../../../protocol/proofs/sign.ts";
+import type { Question } from "../../../protocol/proofs/sign.ts";
 import type { Trust } from "../../../protocol/proofs/verify.ts";
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 import { NAMED_BY_NOTES } from "../checkers/accusations.ts";
@@ -123,7 +125,7 @@ export class Askers {
   /** Replicas must not sign in crash mode, nor while agreed time is far ahead of their clocks. */
   get #signsNothing(): boolean {
     const { machines, view } = this.#world;
-    return view.mode === "cft" || machines.some(({ wallMs }) => this.#store.agreedMs > wallMs + NOTE_AHEAD_MS_MAX);
+    return view.mode === "cft" || machines.some(({ wallMs }) => this.#store.agreedMs > wallMs + TIME_AHEAD_MS_MAX);
   }
 
   async #try(action: Action): Promise<boolean> {

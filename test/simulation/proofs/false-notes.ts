@@ -39,7 +39,7 @@ export function lieInNotes(notary: Notary, { random, share, sign }: Liar): void 
       { ...signed, signature: flipped(signed.signature, random) },
       { ...signed, values: signed.values?.map(() => FALSE_VALUE) ?? [] },
       { ...signed, values: null },
-      { type: "declined", reason: random.pick(DECLINES), oldest: random.below(1_000) },
+      { type: "declined", reason: random.pick(DECLINES), figure: random.below(1_000) },
     ]);
   };
   notary.answer = (request, replier) => {

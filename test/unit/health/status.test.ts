@@ -1,7 +1,10 @@
 /** When a replica calls itself ready. A hanging disk does not block its status reports. */
+
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { parseReady } from "../../../protocol/config/member-file.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { datedRoot } from "../../../protocol/membership/ready-age.ts";
 import { Health, type HealthParts } from "../../../server/health/status.ts";
 
 beforeEach(() => void vi.useFakeTimers());
@@ -36,11 +39,11 @@ function opening() {
   return { disk, host, health: new Health(parts as unknown as HealthParts) };
 }
 
-test("a joiner that cannot vote yet signs no READY, although it has a proven state", () => {
+test("a joiner signs a READY only if it can vote and date it by its clock, although it has a proven state", () => {
   const identity = newIdentity(nodeCrypto);
   const digest = "d".repeat(32);
   const view = { digest, weakQuorum: 1, members: [] };
-  const core = { current: false, knowsTime: true, time: { nowMs: 1 }, lastDecided: 1 };
+  const core = { current: false, knowsTime: true, time: { aheadMs: 0, clockMs: 1 }, lastDecided: 1 };
   const replica = { core, requestProvenState: () => ({ instance: 1, root: digest }) };
   const member = { id: 4, host: "localhost", peerPort: 1, clientPort: 2 };
   const parts = {
@@ -52,6 +55,10 @@ test("a joiner that cannot vote yet signs no READY, although it has a proven sta
   expect(health.ready()).toBeNull();
   core.current = true;
   expect(health.ready()).toEqual(expect.any(String));
+  core.time.aheadMs = 10_001;
+  expect(health.ready()).toBeNull();
+  core.time.aheadMs = 10_000;
+  expect(parseReady(health.ready() ?? "")?.ready.root).toBe(datedRoot(digest, core.time.clockMs));
   core.knowsTime = false;
   expect(health.ready()).toBeNull();
 });

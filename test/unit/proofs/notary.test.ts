@@ -176,6 +176,13 @@ describe("a replica asked to sign a receipt for a revision and time", () => {
     expect(replica.timeOf(2, null)).toBe(200);
   });
 
+  test("says with TIME_AHEAD how far agreed time is ahead, whatever time was asked for", () => {
+    const replica = replicaWithHistory();
+    replica.clockBehindMs = 3_600_000;
+    const [result = EMPTY] = decodeResults(replica.signed(keys(2, START_MS + 10 ** 9))?.result ?? EMPTY);
+    expect(decodeSignAnswer(result)).toEqual({ type: "declined", reason: "TIME_AHEAD", figure: 3_600_000 });
+  });
+
   test("signs only the last of the revisions written below protocol level 6, which have no timestamps", () => {
     const replica = new Replica();
     replica.level = LEVEL_6 - 1;

@@ -162,10 +162,22 @@ describe("authorization of encrypted admin requests on the client port", () => {
     expect(await requestsOf(client, behind).ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
   });
 
-  test("fails because the client refuses to sign if the replica's time is more than an hour ahead", async () => {
+  test("is dated by the client's clock if the replica's time is more than an hour ahead", async () => {
     const { member } = await started({ aheadMs: 2 * 3_600_000 });
-    const answer = await requestsOf(client).ask(member, { path: "/status", ...LIMITS });
-    expect(answer).toMatchObject({ problem: expect.stringContaining("more than an hour ahead") });
+    expect(await requestsOf(client).ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
+    // The replica would accept its own time, so this failure shows that the client does not sign it.
+    const behind = { ...systemClock(), wallMs: () => Date.now() - 180_000 };
+    const answer = await requestsOf(client, behind).ask(member, { path: "/status", ...LIMITS });
+    expect(answer).toMatchObject({ problem: expect.stringContaining("a clock that differs from this machine's") });
+  });
+
+  test("is sent again with a new time if the replica's time has fallen behind that of its HELLO", async () => {
+    const time = { aheadMs: 30 * 60_000 };
+    const { member } = await started(time);
+    const requests = requestsOf(client);
+    expect(await requests.ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
+    time.aheadMs = 20 * 60_000;
+    expect(await requests.ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
   });
 
   test("denies a revoked client on its open connection, even from localhost", async () => {

@@ -2,8 +2,10 @@
 
 import { describe, expect, test, vi } from "vitest";
 import { Administration } from "../../../../admin/administration.ts";
+import { Route } from "../../../../admin/route/route.ts";
 import type { SignContext } from "../../../../admin/signers/signer.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
@@ -165,4 +167,46 @@ describe("the cluster's history retention setting", () => {
     }
     await awaitResult(clock, administration.close());
   });
+});
+
+test.each([0, 1, 2, 3])(
+  "an admin client that was connected before the cluster's time jumped dates by the new time, although replica %d lies",
+  async (liar) => {
+    const clock = new FakeClock();
+    const cluster = new FakeCluster({ clock, level: LEVEL_NEWEST });
+    cluster.tellsTime = true;
+    const dial = cluster.open.bind(cluster);
+    vi.spyOn(cluster, "open").mockImplementation((member, events) => {
+      const { aheadMs } = cluster;
+      if (member.id === liar) cluster.aheadMs += (liar % 2 === 0 ? 1 : -1) * 50 * 60_000;
+      const channel = dial(member, events);
+      cluster.aheadMs = aheadMs;
+      return channel;
+    });
+    const identity = cluster.world.administrators[0] as Identity;
+    const options = { cluster: cluster.file, identity, crypto, clock, transport: cluster };
+    const administration = await awaitResult(clock, Administration.open(options));
+    cluster.aheadMs = 9 * 3_600_000;
+    await clock.advance(60_000);
+    await awaitResult(clock, administration.limitClients(7), 5_000);
+    expect(Math.abs(administration.nowMs - clock.wallMs() - cluster.aheadMs)).toBeLessThan(5_000);
+    await awaitResult(clock, administration.close());
+  },
+);
+
+test("an admin call that fails for an expiry names the cause if the cluster's time is ahead", async () => {
+  const clock = new FakeClock();
+  const cluster = new FakeCluster({ clock });
+  cluster.tellsTime = true;
+  cluster.aheadMs = 9 * 3_600_000;
+  const identity = cluster.world.administrators[0] as Identity;
+  const options = { cluster: cluster.file, identity, crypto, clock, transport: cluster };
+  const route = await awaitResult(clock, Route.open(options), 5_000);
+  const refusal = new QuorateError("INVALID_ARGUMENT", "it would have expired already");
+  const call = route.call({}, () => Promise.reject(refusal));
+  expect(await errorOf(clock, call)).toMatchObject({
+    code: "INVALID_ARGUMENT",
+    message: expect.stringMatching(/expired already; the cluster's time is 9 h ahead of this machine's clock/),
+  });
+  await awaitResult(clock, route.close());
 });

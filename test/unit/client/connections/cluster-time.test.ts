@@ -1,5 +1,5 @@
 /** Clients whose clock is wrong (protocol section 3, "Client clocks"), against fake replicas in fake time. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { Call } from "../../../../client/requests/call.ts";
 import { refusedBy } from "../../../../client/requests/failures.ts";
@@ -65,11 +65,37 @@ describe("a client whose clock is wrong", () => {
     expect(refusedBy({ lane: "resolve" } as Call, "SESSION_AHEAD").message).toMatch(/not executed yet/);
   });
 
+  test("reconnects once in five minutes to confirm the offset, and not at all if its clock is right", async () => {
+    for (const [ms, dials] of [
+      [0, 0],
+      [-2 * HOUR_MS, 4],
+    ] as const) {
+      const { clock, cluster, kv } = await connected({ prepare: clientAhead(ms) });
+      await awaitResult(clock, kv.put("a", "1"), 500);
+      const open = vi.spyOn(cluster, "open");
+      await clock.advance(5 * 60_000);
+      expect(open).toHaveBeenCalledTimes(dials);
+    }
+  });
+
   test("keeps its first session if the clock is only a second ahead", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(1_000) });
     await awaitResult(clock, kv.put("a", "1"));
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
   });
+});
+
+test.each([
+  ["the cluster's time was ahead", { wrongForMs: 0, afterMs: 60_000 }],
+  ["the replicas' clocks were ahead", { wrongForMs: 60_000, afterMs: 600_000 }],
+])("a client that connected while %s stops extending its deadlines afterwards", async (_, { wrongForMs, afterMs }) => {
+  const { clock, cluster, kv } = await connected({ prepare: clientAhead(-120_000) });
+  await clock.advance(wrongForMs);
+  // The cluster's time stands until the clocks have reached it.
+  for (; cluster.aheadMs > 0; cluster.aheadMs -= 1_000) await clock.advance(1_000);
+  await clock.advance(afterMs);
+  const late = kv.put("a", "1", { deadlineMs: clock.wallMs() - 10_000 });
+  expect(await errorOf(clock, late, 500)).toMatchObject({ code: "DEADLINE" });
 });
 
 describe("the replica's time in a handshake nonce", () => {

@@ -192,6 +192,20 @@ describe("kv.receipt with lying replicas", () => {
     });
   });
 
+  test.each([
+    [[2_400, 9, 9, 9], "refused for 9 h, or up to 18 h"],
+    [[1, 9, 9, 9], "refused for 9 h, or up to 18 h"],
+    [[1, 9, 0, 0], "more than 10 s ahead"],
+  ])("does not let one liar determine how long receipts are refused, with leads of %j hours", async (hours, text) => {
+    const { put, receipt, cluster, clock } = await signingCluster();
+    const { revision } = await put("a", "true");
+    for (const [id, each] of hours.entries()) cluster.lies.set(id, declining("TIME_AHEAD", each * 3_600_000));
+    expect(await errorOf(clock, receipt({ key: "a", revision }))).toMatchObject({
+      message: expect.stringContaining(text),
+      detail: { reason: "TIME_AHEAD" },
+    });
+  });
+
   test("keeps a valid signature even if its replica later signs a different text", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     await put("a", "true");

@@ -32,8 +32,8 @@ export function saying(answer: SignAnswer, more: Partial<Answer> = {}): Answer[]
 
 export const NOT_READY: Answer = { status: "NOT_READY", body: "full", result: EMPTY };
 
-export function declining(reason: Decline, oldest = 0): Lie {
-  return () => saying({ type: "declined", reason, oldest });
+export function declining(reason: Decline, figure = 0): Lie {
+  return () => saying({ type: "declined", reason, figure });
 }
 
 /** Signs a modified note with the replica's real key. */

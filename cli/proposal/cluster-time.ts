@@ -1,0 +1,21 @@
+/** The time by which a command dates a change: the cluster's, which may be ahead of every clock. */
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { administratorsOf } from "../view/administrators.ts";
+import { governed, type Invocation } from "./connection.ts";
+import type { ProposeOptions } from "./options.ts";
+
+const OFFLINE_MS = 500;
+
+/** `--sign-only` also works offline: without a quick answer, it uses this machine's clock. */
+export async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: ProposeOptions): Promise<number> {
+  const { globals } = invocation;
+  const caller = signOnly === undefined ? invocation : { ...invocation, globals: { ...globals, timeout: OFFLINE_MS } };
+  try {
+    return await governed(caller, { keys: await administratorsOf(caller, adminKey), signs: true }, ({ nowMs }) =>
+      Math.floor(nowMs),
+    );
+  } catch (error) {
+    if (signOnly === undefined || !(error instanceof QuorateError)) throw error;
+    return Date.now();
+  }
+}
