@@ -84,6 +84,12 @@ describe("seeded simulator runs", () => {
     expect(rollbacks).toBeGreaterThan(SOAK ? 40 : 0);
   });
 
+  it("pass all checks when batches defer requests and statements", { timeout: SEARCH_MS_MAX }, async () => {
+    const report = await runSeed({ seed: 125 });
+    expect(explained(report)).toBe("clean");
+    expect(Object.keys(report.counts)).toEqual(expect.arrayContaining(["deferred: requests", "deferred: statements"]));
+  });
+
   it("are deterministic: the same seed gives the same trace", async () => {
     for (const seed of variants([3], [11, 17])) {
       const lines: string[][] = [[], []];
