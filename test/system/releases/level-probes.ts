@@ -5,11 +5,17 @@
 
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
+import { openAdminSession } from "../../../admin/members/admin-session.ts";
+import { nextNumber, submitStatement } from "../../../admin/members/statements.ts";
+import { readIdentityFile } from "../../../client/files/identity-file.ts";
+import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { bytesOf } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../protocol/governance/names.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
+import { signStatement } from "../../../protocol/ordering/administration.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import {
   decodeStoreResult,
@@ -49,6 +55,17 @@ const leaseIn = (result?: StoreResult): Uint8Array => (result && "id" in result 
 const nested = (depth: number, inner: StoreCommand): StoreCommand =>
   depth === 0 ? inner : txn([], [nested(depth - 1, inner)]);
 
+async function orderUnreviewed(cluster: TestCluster, step: Step): Promise<void> {
+  const key = await readIdentityFile(join(cluster.directory, "admin.key"));
+  const { session } = await openAdminSession(
+    { cluster: cluster.file, crypto: nodeCrypto, transport: wsTransport },
+    key,
+  );
+  onTestFinished(() => session.close());
+  const statement = { ...step, number: nextNumber(Date.now()), notAfterMs: Date.now() + 60_000 };
+  await submitStatement(session, signStatement(session.chain.newest.cluster, statement, [key]), { timeoutMs: 60_000 });
+}
+
 /** The connections stay open, because the end of a session would remove its results from the state. */
 export async function sendProbes(cluster: TestCluster, release: Release, level: number): Promise<void> {
   const sdk = releasedSdk(release);
@@ -86,8 +103,9 @@ export async function sendProbes(cluster: TestCluster, release: Release, level: 
   // Level 7 changes the text of this refusal.
   await expect(app.put("forbidden", "1")).rejects.toMatchObject({ code: "NOT_PERMITTED" });
   if (level >= SINCE.rules) {
-    // An internal method of the released SDKs.
-    const order = (step: Step) => (administration as unknown as { order(step: Step): Promise<void> }).order(step);
+    // An internal method of the SDKs before 0.9.0, whose replicas today's SDK need not work with.
+    const internal = administration as unknown as { order?(step: Step): Promise<void> };
+    const order = (step: Step) => internal.order?.(step) ?? orderUnreviewed(cluster, step);
     const mayBeRefused = (error: unknown): void => expect(error).toMatchObject({ code: "REFUSED" });
     await order({ type: "apply", body: jointWrite(rule("from-level-7/", "append")) });
     // Below level 9, the leased key vetoes this rule.

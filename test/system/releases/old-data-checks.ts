@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { TestCluster } from "../../support/cluster.ts";
-import { RELEASE } from "../../support/released-cache.ts";
+import { RELEASE, RELEASES } from "../../support/released-cache.ts";
 import type { Release } from "../../support/released-package.ts";
 import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
 import { setDateOfPrograms } from "../../support/shifted-clock.ts";
@@ -77,7 +77,9 @@ async function checkSalvage(cluster: TestCluster): Promise<void> {
   expect(current).toMatchObject({ code: 0, err: "" });
 
   await salvaged(file("replica-2/node.yaml"), file("unproven.qsnap"));
-  const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(({ writerName: _, ...entry }) => entry);
+  const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(
+    ({ writerName: _, lease: __, ...entry }) => entry,
+  );
   expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(entries);
 
   if (cluster.file.mode === "cft") return;
@@ -96,10 +98,10 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
   // Since 0.4.0, JSON escapes characters outside ASCII unless `--utf8` is given.
   const saved = (name: string): string => readFileSync(file(name), "utf8").replaceAll("\\u00e9", "é");
   const isWhole = async (): Promise<void> => {
-    // The releases did not print leases in a range.
-    expect((await printed(cluster, "range", ...stamps)).replaceAll(/,"lease":"\w{16}"/g, "")).toBe(
-      saved("entries.jsonl"),
-    );
+    const listed = await printed(cluster, "range", ...stamps);
+    // Before 0.9.0, a range had no leases.
+    const hasLeases = RELEASES.indexOf(release) >= RELEASES.indexOf(RELEASE.v0_9_0);
+    expect(hasLeases ? listed : listed.replaceAll(/,"lease":"\w{16}"/g, "")).toBe(saved("entries.jsonl"));
     if (release === RELEASE.v0_1_0_level0) return;
     expect(await printed(cluster, "history", "user/7", ...stamps)).toBe(saved("history-user-7.jsonl"));
   };
