@@ -187,6 +187,6 @@ test("with an application's key in KV_IDENTITY, a new cluster's administrator ca
   // No statement has a recent number yet.
   await kv("retention set --seconds 86400");
   await kv(`client grant --keys ${JSON.parse(await kv(`client-key ${app} -o json`)).keys} --read a`);
-  expect(await kv("view upgrade --dry-run", { KV_IDENTITY: app })).toContain("level 11 -> 12");
+  expect(await kv("view upgrade --dry-run", { KV_IDENTITY: app })).toContain(`level 11 -> ${LEVEL_NEWEST}`);
   expect(await kv("view upgrade --yes", { KV_IDENTITY: app })).toContain(`level ${LEVEL_NEWEST}`);
 });

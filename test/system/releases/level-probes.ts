@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
 import { openAdminSession } from "../../../admin/members/admin-session.ts";
 import { nextNumber, submitStatement } from "../../../admin/members/statements.ts";
+import { signWith } from "../../../admin/signers/signer.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { bytesOf } from "../../../protocol/base/bytes.ts";
@@ -63,7 +64,8 @@ async function orderUnreviewed(cluster: TestCluster, step: Step): Promise<void> 
   );
   onTestFinished(() => session.close());
   const statement = { ...step, number: nextNumber(Date.now()), notAfterMs: Date.now() + 60_000 };
-  await submitStatement(session, signStatement(session.chain.newest.cluster, statement, [key]), { timeoutMs: 60_000 });
+  const signed = await signWith(nodeCrypto, [key], (by) => signStatement(session.chain.newest.cluster, statement, by));
+  await submitStatement(session, signed, { timeoutMs: 60_000 });
 }
 
 /** The connections stay open, because the end of a session would remove its results from the state. */

@@ -141,7 +141,7 @@ describe("kv status", () => {
   });
 
   test.each([
-    [[12, 12, 12, 12], "level 12; to raise it: kv view upgrade\n"],
+    [[13, 13, 13, 13], "level 13; to raise it: kv view upgrade\n"],
     [[9, 8, 9, 9], "level 8; to raise it: kv view upgrade --to 8\n"],
     [[9, 9, 7, 9], null],
   ])("advises a cluster at level 7 whose members support %j", async (newest, advice) => {
