@@ -119,7 +119,7 @@ export const SINCE = {
   jointRefusals: 12,
   /** A revocation can spare a later lease with the same id. */
   datedRevocations: 12,
-  /** Only the store's count of a client's own commands defers a request, or uses up a limit that commands share. */
+  /** Only the store's count of a client's own commands defers a request. */
   countedCommands: 13,
   /** A service's key beyond latin1 has an entry of its own. */
   wideKeys: 13,

@@ -17,8 +17,8 @@ export interface NamedEntries {
 }
 
 /**
- * The replicated state of one service: byte strings by key, in a name space of its own. A key is any string, and one of
- * latin1 characters takes half the space. A key and its value may have 2 MB together.
+ * The replicated state of one service: byte strings by key, in a name space of its own. A key is any string. A key and
+ * its value may have 2 MB together, where a key with any character beyond latin1 counts two bytes for each character.
  */
 export interface ServiceState {
   /** Only for the key-value service, which has several name spaces. */
@@ -88,10 +88,12 @@ export interface AccessRules {
  * state, whatever the service that runs the store does (docs/internals/store.md, "Bounds of a batch").
  */
 export interface CommandCounter {
+  /** Called once, before any entry is loaded. */
+  attach(): void;
   beginBatch(): void;
   /** Has the service execute a client's command, unless the request or the batch has no room for its work. */
   execute(service: Pick<Service, "execute">, command: Uint8Array, context: ExecutionContext): Uint8Array;
-  /** The work of that command that its size does not show, in cost units. Null if the store did not get it. */
+  /** The work of that command that its size does not show, in cost units. Null if it is none of the store's. */
   readonly work: number | null;
 }
 

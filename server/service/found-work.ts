@@ -107,6 +107,7 @@ export class WorkFinder {
     this.#counter = counter;
     this.#level = level;
     this.#tally = new CountedTally(service, undefined);
+    counter?.attach();
   }
 
   /** Call after the service's `beginBatch`. */

@@ -35,6 +35,7 @@ import type {
 } from "./contract.ts";
 import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
 import { isLatin1 } from "./service-space.ts";
+import { type Rehearsal, StoreCounter } from "./store/command-counter.ts";
 import { accessOf, type Outcome, type Parts, rowOf } from "./store/commands.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory, Version } from "./store/contract.ts";
 import { Guard } from "./store/guard.ts";
@@ -59,8 +60,6 @@ const MALFORMED = new Uint8Array(encodeStoreResult(NO_COMMAND));
 const NOT_PERMITTED = new Uint8Array(
   encodeStoreResult(refused("NOT_PERMITTED", `this client has no right to these keys; ${CLIENT_LIST_ADVICE}`)),
 );
-
-type Step = (parts: Parts, command: StoreCommand, context: ExecutionContext) => Outcome;
 
 /** Null unless the bytes are a command of any level. */
 function commandIn(bytes: Uint8Array): StoreCommand | null {
@@ -103,6 +102,7 @@ export class KvService implements Service {
   readonly #store: KvStore;
   readonly #leases: Leases;
   readonly #meter: WorkMeter;
+  readonly #counter: StoreCounter;
   readonly #guard: Guard;
   readonly #parts: Parts;
   #leasesIndexed = false;
@@ -160,7 +160,13 @@ export class KvService implements Service {
       meter: this.#meter,
       level: this.#level,
     };
-    state.adopt?.(this.commandCounter);
+    this.#counter = new StoreCounter({
+      meter: this.#meter,
+      level: this.#level,
+      execute: KvService.prototype.execute,
+      rehearse: (bytes, context) => this.#rehearse(bytes, context),
+    });
+    state.adopt?.(this.#counter);
   }
 
   followLevel(level: () => number): void {
@@ -220,20 +226,6 @@ export class KvService implements Service {
     end: () => this.#meter.endRequest(),
     defers: (bytes) => !this.#meter.takesCommand(bytes, isPlain),
     work: () => (this.#level() >= SINCE.requestBounds ? this.#meter.work : null),
-  };
-
-  readonly #counter: Omit<CommandCounter, "work"> & { work: number | null } = {
-    work: null,
-    beginBatch: () => this.#meter.beginBatch(),
-    execute: (service, bytes, context) => {
-      this.#counter.work = null;
-      if (this.#level() < SINCE.countedCommands) return service.execute(bytes, context);
-      this.#meter.expect(bytes);
-      const refusal = service.execute === KvService.prototype.execute ? null : this.#rehearse(bytes, context);
-      const result = refusal ?? service.execute(bytes, context);
-      this.#meter.expect(null);
-      return result;
-    },
   };
 
   /** @internal */
@@ -331,35 +323,26 @@ export class KvService implements Service {
 
   execute(bytes: Uint8Array, context: ExecutionContext): Uint8Array {
     const command = this.#decode(bytes);
-    this.#meter.beginCommand(bytes);
+    this.#meter.beginCommand(this.#counter.useOf(bytes, command));
     if (command === null) return MALFORMED;
-    const outcome = this.#run(rowOf(command).execute, command, context);
+    const outcome = this.#run(command, context);
     return encoded(context.replyFull && this.#level() >= SINCE.rules ? shortened(outcome) : outcome);
   }
 
-  /**
-   * Counts a client's command before a service around the store gets it, because that service may answer it from a
-   * cache on some replicas. Returns BUSY if the command does not fit, and otherwise null.
-   */
-  #rehearse(bytes: Uint8Array, context: ExecutionContext): Uint8Array | null {
-    // The store does this in each call, which the service may make on some replicas only.
+  #rehearse(bytes: Uint8Array, context: ExecutionContext): Rehearsal {
+    // `#run` does this too, but a service around the store may call that on some replicas only.
     this.#leases.beginCommand(context.client);
-    this.#meter.beginCommand();
+    this.#meter.beginCommand("rehearsal");
     const command = this.#decode(bytes);
-    const rehearse = command && rowOf(command).rehearse;
-    if (!rehearse) return null;
-    this.#meter.beginCommand(bytes);
-    const outcome = this.#run(rehearse, command, context);
-    return isBusy(outcome) ? encoded(outcome) : null;
+    const outcome = command && rowOf(command).countsWork ? this.#run(command, context) : null;
+    return { type: command?.type ?? null, busy: outcome && isBusy(outcome) ? encoded(outcome) : null };
   }
 
-  #run(step: Step, command: StoreCommand, context: ExecutionContext): Outcome {
+  #run(command: StoreCommand, context: ExecutionContext): Outcome {
     this.#store.stampWith(context.timestampMs, context.client);
     this.#guard.beginCommand(context);
     this.#leases.beginCommand(context.client);
-    const outcome = answered(() => step(this.#parts, command, context));
-    if (this.#meter.isCounted) this.#counter.work = this.#meter.commandWork;
-    return outcome;
+    return answered(() => rowOf(command).execute(this.#parts, command, context));
   }
 
   /** Ends these clients' leases that have no keys attached. */

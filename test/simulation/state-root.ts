@@ -85,6 +85,7 @@ export class RootedService implements Service {
   get commandCounter(): CommandCounter {
     const counter = this.#service.commandCounter;
     return {
+      attach: () => counter.attach(),
       beginBatch: () => counter.beginBatch(),
       execute: (service, command, context) =>
         counter.execute(service === this ? this.#service : service, command, context),

@@ -48,11 +48,8 @@ interface Row<C> {
   readonly access: (command: C, level: number) => Access | null;
   /** A result that can be large must be replaced by `REPLY_FULL` while `context.replyFull` is set. @throws Refusal */
   readonly execute: (parts: Parts, command: C, context: ExecutionContext) => Outcome;
-  /**
-   * Uses the meter as `execute` would, and changes nothing. Needed if the command counts work and may change nothing,
-   * because a service around the store could answer it from a cache.
-   */
-  readonly rehearse?: Row<C>["execute"];
+  /** Set if `execute` uses the meter. It must then call `Work.beginChanges` before it changes anything. */
+  readonly countsWork?: true;
   /** Answers without ordering. If this is missing or returns null, the command must be ordered. */
   readonly query?: (parts: Parts, command: C) => Outcome | null;
   /** Needed if the answer of `query` can change and then change back (protocol section 3, "Dated reads"). */
@@ -119,11 +116,6 @@ function largeQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<
   };
 }
 
-/** A command that counts work, and never changes anything. */
-function countedRead<C>(execute: Row<C>["execute"]): Execution<C> {
-  return { execute, rehearse: execute, grows: neverGrows };
-}
-
 /** A query about the policy, whose result has a row for each rule, quota, successor or party. */
 function policyQuery<C>(changedBy: ChangedBy, query: (parts: Parts) => Outcome): Execution<C> {
   return {
@@ -132,18 +124,20 @@ function policyQuery<C>(changedBy: ChangedBy, query: (parts: Parts) => Outcome):
       parts.meter.alone().scan(ROW_KEYS * parts.parties.countRows());
       return query(parts);
     },
-    ...countedRead((parts, _, { replyFull, client }) => {
+    countsWork: true,
+    execute: (parts, _, { replyFull, client }) => {
       if (replyFull) return REPLY_FULL;
       // Below this level, a counter would claim a reserve, and so change the results of other clients.
       if (parts.level() >= SINCE.requestBounds) parts.meter.inBatch(client).report(parts.parties.countRows());
       return query(parts);
-    }),
+    },
+    grows: neverGrows,
   };
 }
 
 const KEY_COMMAND: Execution<KeyCommand> = {
+  countsWork: true,
   execute: ({ keys, meter }, command, context) => keys.execute(command, context, meter.inBatch(context.client)),
-  rehearse: ({ keys, meter }, command, context) => keys.execute(command, context, meter.inBatch(context.client), false),
   grows: ({ keys }, command, resource) => keys.grows(command, resource),
 };
 
@@ -153,6 +147,7 @@ const KEY_QUERY: Execution<KeyCommand> = {
 };
 
 const PARTY_COMMAND: Execution<StoreCommandOf<"whoami" | "addClient" | "revokeClient">> = {
+  countsWork: true,
   grows: neverGrows,
   execute: ({ parties, meter }, command, context) =>
     context.replyFull ? REPLY_FULL : parties.execute(command, context, meter.inBatch(context.client)),
@@ -185,10 +180,11 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   get: { access: readsKey, ...largeQuery(({ plain }, command) => plain.get(command)) },
   range: {
     access: readsRange,
-    ...countedRead(({ plain, meter }, command, { replyFull, client }) =>
+    countsWork: true,
+    execute: ({ plain, meter }, command, { replyFull, client }) =>
       replyFull ? REPLY_FULL : plain.range(command, meter.inBatch(client)),
-    ),
     query: ({ plain, meter }, command) => plain.range(command, meter.alone()),
+    grows: neverGrows,
   },
 
   getAt: { access: readsKey, ...KEY_QUERY },
@@ -214,47 +210,57 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   },
   timeLeft: {
     access: readsKey,
-    ...countedRead(({ keys, leases, meter }, command, { client }) => ({
+    countsWork: true,
+    execute: ({ keys, leases, meter }, command, { client }) => ({
       type: "timeLeft",
       leftMs: leases.leftMsOf(keys.leaseOf(command, meter.inBatch(client))),
-    })),
+    }),
+    grows: neverGrows,
   },
   keepLeases: {
     access: noKeys,
+    countsWork: true,
     execute: ({ leases, meter, level }, command, context) => {
       if (context.replyFull) return REPLY_FULL;
       // Metering can refuse a command, so below its level it would make replicas on different releases diverge.
-      if (level() >= SINCE.metering) meter.inBatch(context.client).renew(command.ids.length);
+      const work = level() >= SINCE.metering ? meter.inBatch(context.client) : null;
+      work?.renew(command.ids.length);
+      work?.beginChanges();
       return leases.keep(command, context);
     },
     grows: neverGrows,
   },
   revokeLease: {
     access: noKeys,
+    countsWork: true,
     execute: ({ leases, meter }, command, context) => leases.revoke(command, context, meter.inBatch(context.client)),
     grows: neverGrows,
   },
   revokeLeaseAt: {
     access: noKeys,
+    countsWork: true,
     execute: ({ leases, meter }, command, context) => leases.revoke(command, context, meter.inBatch(context.client)),
     grows: neverGrows,
   },
   revokeLeaseOf: {
     access: noKeys,
+    countsWork: true,
     execute: ({ leases, meter }, command, context) => leases.revokeOf(command, context, meter.inBatch(context.client)),
     grows: neverGrows,
   },
   lease: {
     access: noKeys,
-    ...countedRead(({ leases, meter }, command, context) =>
+    countsWork: true,
+    execute: ({ leases, meter }, command, context) =>
       context.replyFull ? REPLY_FULL : leases.show(command, context, meter.inBatch(context.client)),
-    ),
+    grows: neverGrows,
   },
   leases: {
     access: noKeys,
-    ...countedRead(({ leases, meter }, command, context) =>
+    countsWork: true,
+    execute: ({ leases, meter }, command, context) =>
       context.replyFull ? REPLY_FULL : leases.list(command, context, meter.inBatch(context.client)),
-    ),
+    grows: neverGrows,
   },
 
   history: {
@@ -277,16 +283,18 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   },
   stamped: {
     access: ({ command }, level) => accessOf(command, level),
-    ...countedRead(({ keys, meter }, { command }, context) => {
+    countsWork: true,
+    execute: ({ keys, meter }, { command }, context) => {
       if (command.type === "watch") return NO_COMMAND;
       return context.replyFull ? REPLY_FULL : keys.stamped(command, meter.inBatch(context.client));
-    }),
+    },
     query: ({ keys, meter }, { command }) =>
       command.type === "watch" ? NO_COMMAND : unlessEarly(keys.stamped(command, meter.alone())),
+    grows: neverGrows,
   },
   name: { access: noKeys, changedBy: nameChangedBy, ...smallQuery(nameOf) },
 
-  whoami: { access: noKeys, ...countedRead(PARTY_COMMAND.execute) },
+  whoami: { access: noKeys, ...PARTY_COMMAND },
   addClient: { access: noKeys, ...PARTY_COMMAND, grows: () => true },
   revokeClient: { access: noKeys, ...PARTY_COMMAND },
   rules: { access: () => POLICY, ...policyQuery("clients", ({ parties }) => ({ type: "rules", ...parties.report() })) },

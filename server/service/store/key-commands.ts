@@ -67,8 +67,7 @@ export class KeyCommands {
     this.#level = level;
   }
 
-  /** Without `commits`, it does the same work and changes nothing. */
-  execute(command: KeyCommand, context: ExecutionContext, work: Work, commits = true): StoreResult | Uint8Array {
+  execute(command: KeyCommand, context: ExecutionContext, work: Work): StoreResult | Uint8Array {
     return answered(() => {
       const level = this.#level();
       const valid = validate(command, level, work);
@@ -77,7 +76,8 @@ export class KeyCommands {
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
       const result = this.#execute(valid, view, { work, level, leaseRefusal, hides: this.#hides });
       if ("encode" in result && level >= SINCE.largeValues && !fits(result, context)) return REPLY_FULL;
-      if (commits) view.commit();
+      work.beginChanges();
+      view.commit();
       return encoded(result);
     });
   }

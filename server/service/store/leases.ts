@@ -457,6 +457,7 @@ export class Leases {
       const mayHoldLock = more || keys.some((key) => isQueued(this.#table.cluster, key, id));
       if (mayHoldLock) refuse("CONFLICT", `no key shows that the lease was granted by revision ${grantedBy}`);
     }
+    work.beginChanges();
     const revision = this.#store.deleteUnder(id, keys);
     if (more) this.#table.move(lease, OVER);
     else this.#table.remove(lease);

@@ -60,8 +60,9 @@ export class PartyCommands {
     const party = clients.partyLedBy(caller);
     work.administer(party === null ? 0 : clients.countNames(party));
     if (command.type === "whoami") return this.#whoami(clients, caller, work);
+    if (command.type === "addClient") work.verify();
+    work.beginChanges();
     if (command.type === "revokeClient") return clients.revoke(caller, latin1(command.client)) ?? CHANGED;
-    work.verify();
     return clients.add(caller, command, this.#usage) ?? CHANGED;
   }
 

@@ -11,11 +11,8 @@
  * 4. A batch's effort leaves out the number of parts, entries and loads. Ordinary programs reach the other limits
  *    on those, and a read that is alone in its request is not repeated after BUSY. `WorkMeter.work` has them all, for
  *    the bound that defers whole requests (batch-work.ts).
- * 5. From level 13 on, only the command that `expect` has announced is *counted*, and only once. Any other call has the
- *    limits of a command that is alone, and leaves no trace: a service around the store may make it on some replicas
- *    only, for example to fill a cache.
  */
-import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {
@@ -35,7 +32,7 @@ import {
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { BatchReserves } from "../batch-reserves.ts";
 import type { Version } from "./contract.ts";
-import { REQUEST_FULL, Refusal, refuse } from "./refusal.ts";
+import { REQUEST_FULL, Refusal, refuse, refused } from "./refusal.ts";
 
 /** Deleting a key takes about as long as examining this many keys. Levels below 4 use a higher number. */
 const DELETION_KEYS = 12;
@@ -130,6 +127,14 @@ interface RequestAmounts {
 const newRequest = (): RequestAmounts => ({ effort: 0, owed: 0, commands: 0 });
 const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0, effort: 0 });
 
+/**
+ * How a command is metered. A *rehearsal* uses the shared limits, and ends before its first change. A command that is
+ * `alone` has limits of its own (command-counter.ts).
+ */
+export type MeterUse = "shared" | "rehearsal" | "alone";
+
+const REHEARSED = new Refusal(refused("ABORTED", "the command was only rehearsed"));
+
 /** Creates a work counter per command, and reports the last command's cost. */
 export class WorkMeter {
   readonly #level: () => number;
@@ -140,9 +145,7 @@ export class WorkMeter {
   #foundEffort = 0;
   /** Null if the caller does not say where requests begin. Each command then has a request's limit. */
   #request: RequestAmounts | null = null;
-  /** The client's command, until the store gets it. */
-  #expected: Uint8Array | null = null;
-  #isCounted = true;
+  #use: MeterUse = "shared";
 
   /** Clients with the same account share one client's limits. */
   constructor(level: () => number, accountOf = (client: Digest): Digest => client) {
@@ -159,11 +162,6 @@ export class WorkMeter {
   /** The work of the last command that its size does not show, in `REQUEST_COST` units. */
   get commandWork(): number {
     return this.#command ? Math.max(this.#command.foundEffort * COST_PER_EFFORT, this.#command.cost) : 0;
-  }
-
-  /** Whether the current call is counted (invariant 5). */
-  get isCounted(): boolean {
-    return this.#isCounted;
   }
 
   /** For level 12: the work of all calls in this batch so far, in `REQUEST_COST` units. */
@@ -202,19 +200,10 @@ export class WorkMeter {
     this.#request = null;
   }
 
-  /** Null ends the wait for a command that the store did not get. */
-  expect(command: Uint8Array | null): void {
-    this.#expected = command;
-  }
-
-  /** `ordered` is the command, unless the call is a query. */
-  beginCommand(ordered?: Uint8Array): void {
+  beginCommand(use: MeterUse = "shared"): void {
     this.#foundEffort += this.#command?.foundEffort ?? 0;
     this.#command = null;
-    const expected = this.#expected;
-    const isExpected = ordered === expected || (!!ordered && !!expected && sameBytes(ordered, expected));
-    if (isExpected) this.#expected = null;
-    this.#isCounted = isExpected || this.#level() < SINCE.countedCommands;
+    this.#use = use;
   }
 
   /**
@@ -222,18 +211,20 @@ export class WorkMeter {
    * @throws Refusal if no effort is left
    */
   inBatch(client: Digest): Work {
-    if (client === JOINT_WRITER || !this.#isCounted) return this.alone();
+    if (client === JOINT_WRITER || this.#use === "alone") return this.alone();
     const account = this.#accountOf(client);
     const { level, left, used, reserves } = this.#batch;
     const ofClient = used.get(account) ?? none();
     used.set(account, ofClient);
     this.#command = new Work(level, left, ofClient, reserves.claim(account), this.#request);
+    this.#command.isRehearsal = this.#use === "rehearsal";
     this.#command.begin();
     return this.#command;
   }
 
   alone(): Work {
     this.#command = new Work(this.#level(), { ...LIMITS }, none());
+    this.#command.isRehearsal = this.#use === "rehearsal";
     return this.#command;
   }
 
@@ -260,6 +251,7 @@ export class Work {
   #cost = 0;
   /** What `foundEffort` adds to the command's own effort. */
   #correction = 0;
+  isRehearsal = false;
 
   constructor(level: number, left: Amounts, used: Amounts, reserve = 0, request: RequestAmounts | null = null) {
     this.#request = level >= SINCE.requestBounds ? (request ?? newRequest()) : null;
@@ -287,6 +279,11 @@ export class Work {
 
   begin(): void {
     this.#spend(0);
+  }
+
+  /** Call once all work is counted. @throws Refusal to end a rehearsal */
+  beginChanges(): void {
+    if (this.isRehearsal) throw REHEARSED;
   }
 
   /** Counts a transaction, but not the parts of its inner ones. */

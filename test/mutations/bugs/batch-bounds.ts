@@ -79,9 +79,9 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "a service's own calls of the store use up no shared limit",
     foundBy: COUNTED,
-    file: "server/service/store/work.ts",
-    find: "this.#isCounted = isExpected ||",
-    replace: "this.#isCounted = true ||",
+    file: "server/service/store/command-counter.ts",
+    find: "this.#isDirect || !this.#isAttached",
+    replace: "true || !this.#isAttached",
   },
   {
     name: "cached-command-is-not-counted",
@@ -89,8 +89,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "the store counts a client's command before a service around it can answer from a cache",
     foundBy: COUNTED,
     file: "server/service/kv-service.ts",
-    find: "if (!rehearse) return null;",
-    replace: "if (rehearse || !rehearse) return null;",
+    find: "command && rowOf(command).countsWork ?",
+    replace: "command && !command ?",
   },
   {
     name: "wide-key-loses-its-high-bytes",

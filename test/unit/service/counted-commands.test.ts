@@ -23,6 +23,7 @@ const FAILING = encoded({
   success: [],
   failure: [LIST],
 });
+const RENEWAL = encoded({ type: "keepLeases", ids: times(5_000, () => utf8("no lease")) });
 const OWN = Uint8Array.of(255);
 
 type Call = (command: Uint8Array, context: ExecutionContext) => Uint8Array;
@@ -119,6 +120,7 @@ describe.each([
     ["a client's reads", everything, [LIST]],
     ["a client's reads, beyond the limit of a request", everything, times(12, () => LIST)],
     ["a client's transactions that write nothing", everything, [FAILING]],
+    ["a client's renewals of leases that have ended", everything, [RENEWAL]],
   ])("has the same state after a restart if it caches %s", (_, around, commands) => {
     const [warm, cold] = warmAndCold(LEVEL_13, serviceOf(around), commands);
     expect(cold).toEqual(warm);
@@ -131,9 +133,16 @@ describe.each([
     expect(executed).toEqual([4, 4, 4]);
   });
 
-  test("keeps the limit of a batch for the commands that it passes on", () => {
-    const passing = serviceOf(({ execute }) => execute);
-    const { result } = filledAt(LEVEL_13, passing).one(request({ commands: times(300, () => COUNT) }));
+  test.each<[string, Uint8Array]>([
+    ["passes on", COUNT],
+    ["translates", encoded({ type: "count", from: utf8("x"), to: null, revision: 0 })],
+  ])("keeps the limit of a batch for the commands that it %s", (_, sent) => {
+    const counting = serviceOf(
+      ({ execute }) =>
+        (command, context) =>
+          execute(latin1(command) === latin1(sent) ? COUNT : command, context),
+    );
+    const { result } = filledAt(LEVEL_13, counting).one(request({ commands: times(300, () => sent) }));
     const results = decodeResults(result as Uint8Array).map(decodeStoreResult);
     expect(results.findIndex(({ type }) => type === "refused")).toBe(250);
     expect(results.at(-1)).toMatchObject({ code: "BUSY" });
@@ -147,6 +156,28 @@ describe.each([
     const { result } = bench.one(request({ sequence: 2, commands: [LIST] }));
     expect(decodeResults(result as Uint8Array).map(decodeStoreResult)).toMatchObject([{ revision: 1 }]);
   });
+});
+
+test("a wrapper has the same state after a restart if it caches the reads of a store that has no level", () => {
+  const around = wrapper(({ revision, execute }) => cached(revision, execute));
+  const [warm, cold] = warmAndCold(
+    LEVEL_13,
+    (state) => around(state),
+    times(3, () => LIST),
+  );
+  expect(cold).toEqual(warm);
+});
+
+test("a wrapper that gives the store a state of its own keeps the limit of a batch", () => {
+  const around = wrapper(({ execute }) => execute);
+  const hiding: ServiceFactory = (state, level) =>
+    around({ named: state.named, get: (key) => state.get(key), set: () => {}, delete: () => {} }, level);
+  const { result } = filledAt(LEVEL_13, hiding).one(request({ commands: times(300, () => COUNT) }));
+  expect(
+    decodeResults(result as Uint8Array)
+      .map(decodeStoreResult)
+      .at(-1),
+  ).toMatchObject({ code: "BUSY" });
 });
 
 test("a stored log of level 12 still defers by the reads of a subclass", () => {

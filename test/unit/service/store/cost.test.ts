@@ -60,10 +60,7 @@ it("a refused keys-only read of versions loads none of them", () => {
   for (const command of [large, large]) service.execute(command, CONTEXT);
   const versions = bytes({ type: "versions", key: utf8("k"), below: 2, limit: 1, keysOnly: true });
   const loads = vi.spyOn(state.named, "get");
-  const results = Array.from(
-    { length: 100 },
-    () => decodeStoreResult(service.commandCounter.execute(service, versions, CONTEXT)).type,
-  );
+  const results = Array.from({ length: 100 }, () => decodeStoreResult(service.execute(versions, CONTEXT)).type);
   const answered = results.indexOf("refused");
   expect(answered).toBeGreaterThan(0);
   expect(loads).toHaveBeenCalledTimes(answered);
