@@ -56,7 +56,7 @@ export function leaseWarnings(
     .map(rangeOf)
     .filter((range) => present?.of(range)?.leased);
   const keys = [...new Set(compared.map((range) => rangeText(range, quotedKey)))].join(", ");
-  const todo = `to set an owned rule, ${JOINT_FIRST}; for other writes under a joint rule, use --no-compare`;
+  const todo = `to set an owned rule, ${JOINT_FIRST}; for other writes under a joint rule, use kv txn --propose --no-compare`;
   const ruled = operations.flatMap((operation) => {
     const rule = ruleSetBy(operation);
     const found = rule && present?.of(rangeOfPrefix(rule.prefix));

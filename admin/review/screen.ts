@@ -19,7 +19,7 @@ const FINDING_ROWS_MAX = 8;
 const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the lines above";
 
 /** `validity` is false for steps that are sent at once. */
-export function screenLines(review: Review, { validity = true } = {}): string[] {
+export function screenLines(review: Review, { validity = true, showsFields = "--steps" } = {}): string[] {
   const { mainEffects = [], keysToConfirm: keys = [], warnings, risks, note } = review;
   const hasKeys = keys.length > 0;
   const others = warnings.filter(({ code }) => !(hasKeys && code === "NEW_KEYS"));
@@ -33,7 +33,7 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
       : []),
     ...(hasKeys ? ["confirm each key with its owner, over a channel that the proposer does not control:"] : []),
     ...keyLines(keys.slice(0, KEYS_MAX)),
-    ...(keys.length > KEYS_MAX ? [`  and ${counted(keys.length - KEYS_MAX, "more key")}; see --steps`] : []),
+    ...(keys.length > KEYS_MAX ? [`  and ${counted(keys.length - KEYS_MAX, "more key")}; see the steps`] : []),
     ...(note === "" ? [] : [shortened(`the proposer says: ${note}`, 1)]),
   ];
   const findings = [
@@ -46,7 +46,9 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
     ...(risks.some(({ code }) => code === STOPS_CLUSTER) ? [STOPS] : []),
     ...risks.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
   ];
-  const rest = [...summary, ...findings].some(isAbridged) ? "READ THE REST ABOVE" : "--steps shows every signed field";
+  const rest = [...summary, ...findings].some(isAbridged)
+    ? "READ THE REST ABOVE"
+    : `${showsFields} shows every signed field`;
   return [...summary, [...(validity ? [termText(review)] : []), rest].join("; "), ...findings];
 }
 
@@ -127,6 +129,6 @@ function findingLines(word: string, findings: readonly Finding[]): string[] {
   return [...new Set(findings.map(({ code }) => code))].map((code) => {
     const [first = "", ...rest] = all.filter((_, at) => findings[at]?.code === code);
     const line = shortened(first, code === STOPS_CLUSTER ? FINDING_ROWS_MAX : 2);
-    return rest.length === 0 ? line : `${line} (and ${rest.length} more like it; see --steps)`;
+    return rest.length === 0 ? line : `${line} (and ${rest.length} more like it; see the steps)`;
   });
 }

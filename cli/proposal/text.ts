@@ -21,14 +21,14 @@ export const warningsText = (warnings: readonly Finding[]): string =>
 /**
  * What an approver sees before the prompt. The signed fields come first: with `--steps`, if the steps are not standard,
  * or if the screen omits anything. With `--steps`, values are whole instead of a difference. `above` are lines that
- * belong to the screen.
+ * belong to the screen. A command without `--steps` names another one in `showsFields`.
  */
 export function screenText(
   { options }: { readonly options: Pick<Command["options"], "steps"> },
   review: Review,
-  { fieldsOf = reviewLines, above = [`proposal ${review.id}`], validity = true } = {},
+  { fieldsOf = reviewLines, above = [`proposal ${review.id}`], validity = true, showsFields = "--steps" } = {},
 ): string {
-  const screen = screenLines(review, { validity });
+  const screen = screenLines(review, { validity, showsFields });
   const shown = options.steps ? { ...review, steps: review.steps.map(({ difference: _, ...step }) => step) } : review;
   const all = options.steps || !isStandard(review) || screen.some(isAbridged) ? [...fieldsOf(shown), ""] : [];
   return linesText([...all, ...above, ...screen]);

@@ -107,9 +107,10 @@ export async function importProposal(command: Command, name: string): Promise<vo
   const bytes = signedFileBytes(name);
   // A damaged file is named as such, also while the cluster is unreachable.
   readProposalFile(nodeCrypto, bytes, { name, chain: await knownChain(command.cluster) });
+  const showsFields = "kv sign FILE --dry-run --steps";
   const hasFindings = ({ review: { risks, refusals } }: Draft): boolean => risks.length + refusals.length > 0;
   const words: Words = {
-    screen: (draft) => (hasFindings(draft) ? screenText(command, draft.review) : ""),
+    screen: (draft) => (hasFindings(draft) ? screenText(command, draft.review, { showsFields }) : ""),
     asks: ({ review }) => review.risks.some(({ code }) => code === NAMES_DIFFER || command.io.stdin.isTTY),
     question: "submit the approvals in the file?",
     otherwise: () => "if every signer of the file agrees with this review, add --yes",

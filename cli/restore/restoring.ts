@@ -124,7 +124,8 @@ export async function restore(kv: BytesKv, given: Restoring): Promise<number> {
 
   const restored = !options.dryRun;
   const onWait = (why: string): void => note(`waiting: ${why}`);
-  if (restored && !options.yes && changes.length > 0) await ask(io, [countsText(plan)]);
+  if (restored && !options.yes && changes.length > 0)
+    await ask(io, [countsText(plan)], { otherwise: "add --yes to make the change, or --dry-run to see it" });
   if (restored && !whole) await makeChanges(kv, steps, onWait);
   else if (restored && whole && !(await deploy(kv, whole, onWait))) {
     if (!options.allowSteps) throw new QuorateError("CONFLICT", `under ${printable(prefix)}, ${UNSTEADY}`);

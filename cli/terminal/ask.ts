@@ -16,7 +16,7 @@ export async function ask(
   summary: readonly string[],
   {
     question = "make this change?",
-    otherwise = "add --yes to make the change, or --dry-run to see it",
+    otherwise = "add --yes to make the change",
   }: Partial<Record<"question" | "otherwise", string | undefined>> = {},
 ): Promise<void> {
   if (summary.length > 0) writeReport(io, "stderr", `summary: ${summary.join("\n")}\n`);

@@ -14,7 +14,7 @@ const ROW_LENGTH = 96;
 const CUT = "... (the rest is NOT SHOWN here)";
 
 /** Whether a line says that it omits something. A proposer who imitates these words only makes `kv` print more. */
-export const isAbridged = (line: string): boolean => /NOT SHOWN here|see --steps/.test(line);
+export const isAbridged = (line: string): boolean => /NOT SHOWN here|see the steps/.test(line);
 
 export function rowsOf(lines: readonly string[]): number {
   return lines.reduce((rows, { length }) => rows + Math.ceil(length / ROW_LENGTH), 0);

@@ -74,7 +74,7 @@ export function rankEffects(
             all.flatMap(({ facts = [] }) => facts),
             parties,
           ),
-        ].join("; ")} (see --steps)`,
+        ].join("; ")} (see the steps)`,
       },
     ];
   });

@@ -54,7 +54,7 @@ function seatsOnlyIn(own: NamedView, other: NamedView, { kind, verb }: { kind: s
   if (length <= HOLDERS_LISTED_MAX) return all.map(([holder, seats]) => `${holder} ${verb}: ${seats.join(", ")}`);
   const holders = all.map(([holder, seats]) => (seats.length > 1 ? `${holder} (${seats.length})` : holder));
   return [
-    `${counted(length, kind === "replica" ? kind : "administrator key")} ${verb === "gains" ? "go to" : "are taken from"}: ${holders.join(", ")} (see --steps)`,
+    `${counted(length, kind === "replica" ? kind : "administrator key")} ${verb === "gains" ? "go to" : "are taken from"}: ${holders.join(", ")} (see the steps)`,
   ];
 }
 

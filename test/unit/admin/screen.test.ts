@@ -33,7 +33,7 @@ test("each everyday proposal fits 24 rows of 100 columns, cuts nothing, and advi
       dropsOldClients: "party" in change && change.type !== "quota" && change.type !== "successor",
     });
     expect.soft(rows.length + OTHER_ROWS, what).toBeLessThanOrEqual(24);
-    expect.soft(rows.join("\n"), what).not.toMatch(/NOT SHOWN|see --steps|warning: .*\bkv [a-z]|level \d/);
+    expect.soft(rows.join("\n"), what).not.toMatch(/NOT SHOWN|see the steps|warning: .*\bkv [a-z]|level \d/);
     screens.push(`==== ${what}\n${rows.join("\n")}\n`);
   }
   await expect(

@@ -8,6 +8,10 @@ test.each(["\x03", "\x04", "", "n\n"])("the input %j at a prompt means no", asyn
   await expect(ask(testIo({ stdin, terminal: true }), [])).rejects.toMatchObject(refused);
 });
 
+test("without a terminal, the advice names only --yes, which every command that asks has", async () => {
+  await expect(ask(testIo(), [])).rejects.toThrow(/without a terminal; add --yes to make the change$/);
+});
+
 test("y at a prompt confirms, also if the input ends after it", async () => {
   await expect(ask(testIo({ stdin: "y\n", terminal: true }), [])).resolves.toBeUndefined();
 });
