@@ -12,6 +12,7 @@ import { readVariable } from "../platform/environment.ts";
 import { addSources } from "../platform/stack-sources.ts";
 import { BUILD, versionText } from "../platform/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
+import { DURATION_NOTE } from "./input/durations.ts";
 import {
   addGlobalOptions,
   chooseCluster,
@@ -23,9 +24,10 @@ import {
 import { refuseLostBytes } from "./input/key-arguments.ts";
 import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { type CommandGroups, keyCommands } from "./key-commands.ts";
+import { separateCommand } from "./running/command-start.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
-import { withProposals } from "./terminal/party-advice.ts";
+import { withProposals, withProposingCommand } from "./terminal/party-advice.ts";
 import { oneLine } from "./terminal/text.ts";
 
 const EXIT_CODES = `Exit codes:
@@ -37,7 +39,8 @@ const EXIT_CODES = `Exit codes:
   5  kv status: the cluster serves, but an operator must act
   70 internal error in kv (KV_DEBUG=1 prints the stack trace)
 
-Global options can appear before or after the command.`;
+Global options can appear before or after the command.
+${DURATION_NOTE}`;
 
 /** These commands print JSON, or keys, commands and addresses that users copy. */
 const VERBATIM_COMMANDS = ["export", "dump", "init", "ui", "id", "client-key", "admin-key", "completion"];
@@ -117,16 +120,19 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
     exitCode = code;
   };
   let program = buildProgram(io, end);
-  if (verbIn(program, argv) === null || argv.some((word) => word === "--help" || word === "-h"))
+  if (commandsIn(program, argv).length === 0 || argv.some((word) => word === "--help" || word === "-h"))
     program = buildProgram(io, end, (await import("./other-commands.ts")).otherCommands);
+  const path = commandsIn(program, argv);
+  const named = path.at(-1);
+  const verb = named ? path.map((command) => command.name()).join(" ") : null;
   try {
-    await program.parseAsync(argv, { from: "user" });
+    await program.parseAsync(verb === "lock" ? separateCommand(program, argv) : argv, { from: "user" });
     return exitCode;
   } catch (error) {
-    const verb = verbIn(program, argv);
-    const named = program.commands.find((command) => command.name() === verb);
     const ending = endingOf((named && helpInsteadOfData(error, named)) ?? error, verb);
-    if (ending.line !== "") writeErr(io, `${await fitted(ending.line, program.opts())}\n`);
+    const proposes = named?.options.some(({ long }) => long === "--propose");
+    const line = proposes ? ending.line : withProposingCommand(ending.line);
+    if (line !== "") writeErr(io, `${await fitted(line, program.opts())}\n`);
     if (!io.network)
       for (const line of await alarmsBehind(error, program.opts())) writeErr(io, `kv: ${oneLine(line)}\n`);
     if (ending.exitCode === EXIT.DEFECT && readVariable(io.env, "KV_DEBUG"))
@@ -147,17 +153,17 @@ async function fitted(line: string, globals: Pick<Globals, "cluster">): Promise<
 }
 
 /**
- * The command with its subcommand, such as `client grant`. Stops at the first unknown word, which may be an argument.
+ * The command and its subcommand, as in `client grant`. Stops at the first unknown word, which may be an argument.
  */
-function verbIn(program: Command, argv: readonly string[]): string | null {
+function commandsIn(program: Command, argv: readonly string[]): Command[] {
   const takesValue = (word = ""): boolean =>
     program.options.some(({ long, short, required }) => required && (word === long || word === short));
-  const path: string[] = [];
+  const path: Command[] = [];
   let command: Command | undefined = program;
   for (const word of argv.filter((word, at) => !word.startsWith("-") && !takesValue(argv[at - 1]))) {
     command = command.commands.find((each) => each.name() === word);
     if (!command) break;
-    path.push(word);
+    path.push(command);
   }
-  return path.length > 0 ? path.join(" ") : null;
+  return path;
 }

@@ -3,11 +3,11 @@
 import { Command, InvalidArgumentError, Option } from "commander";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isName } from "../../protocol/governance/names.ts";
+import { parseDurationMs } from "../input/durations.ts";
 import { globalsAndFormat, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { anyClusterOption } from "../input/trust.ts";
-import { parseDurationMs } from "../terminal/duration.ts";
 import type { Io } from "../terminal/io.ts";
 
 const EVERY_MS = 1_000;

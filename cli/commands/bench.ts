@@ -4,8 +4,9 @@ import { Command, Option } from "commander";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { BenchOptions } from "../bench/run.ts";
 import { KEYS_DEFAULT, KEYS_MAX, type Mix, parseMix, type Workload } from "../bench/workload.ts";
+import { millisecondsIn } from "../input/durations.ts";
 import { globalsAndFormat, helpTail } from "../input/globals.ts";
-import { integerIn, numberIn } from "../input/numbers.ts";
+import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 
@@ -14,8 +15,8 @@ const PUTS_ONLY: Mix = { put: 1, get: 0 };
 export function benchCommand(io: Io): Command {
   const whole = (flags: string, text: string, range: { min: number; max: number }): Option =>
     new Option(flags, text).argParser(integerIn(range));
-  const seconds = (flags: string, text: string, range: { min: number; max: number }): Option =>
-    new Option(flags, text).argParser(numberIn(range));
+  const seconds = (flags: string, text: string, range: { min: string; max: string }): Option =>
+    new Option(flags, text).argParser((given) => millisecondsIn(range)(given) / 1_000);
   return new Command("bench")
     .description("measure throughput, latency and CPU per operation")
     .addOption(
@@ -37,8 +38,12 @@ export function benchCommand(io: Io): Command {
         { min: 1, max: 1_000_000 },
       ).conflicts("limit"),
     )
-    .addOption(seconds("--seconds <s>", "duration of each measured round", { min: 0.1, max: 3_600 }).default(10))
-    .addOption(seconds("--warmup <s>", "unmeasured warm-up time before each round", { min: 0, max: 600 }).default(3))
+    .addOption(
+      seconds("--seconds <duration>", "length of each measured round", { min: "100ms", max: "1h" }).default(10),
+    )
+    .addOption(
+      seconds("--warmup <duration>", "unmeasured warm-up time before each round", { min: "0s", max: "10m" }).default(3),
+    )
     .addOption(whole("--value-bytes <b>", "size of each value written", { min: 0, max: VALUE_BYTES_MAX }).default(100))
     .addOption(whole("--keys <n>", "number of keys to write and read", { min: 1, max: KEYS_MAX }).default(KEYS_DEFAULT))
     .addOption(
@@ -58,10 +63,9 @@ export function benchCommand(io: Io): Command {
     )
     .addOption(whole("--rounds <n>", "number of measured rounds (default: 1; 3 with --limit)", { min: 1, max: 100 }))
     .addOption(
-      whole("--timeline [ms]", "print a line for each interval (default: 250 ms)", {
-        min: 10,
-        max: 60_000,
-      }).preset("250"),
+      new Option("--timeline [duration]", "print a line for each interval; here, a bare number is milliseconds")
+        .argParser(millisecondsIn({ min: "10ms", max: "1m", bare: "ms" }))
+        .preset("250ms"),
     )
     .addHelpText(
       ...helpTail({

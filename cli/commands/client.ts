@@ -14,6 +14,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { withKv } from "../cluster/session.ts";
+import { millisecondsIn } from "../input/durations.ts";
 import { helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
@@ -25,7 +26,6 @@ import { type Invocation, invocationOf, reading } from "../proposal/connection.t
 import { clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, parseName, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
-import { parseExpiry } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
@@ -75,8 +75,8 @@ function withRights(command: Command): Command {
     .addOption(hexPrefixes("--write-hex <prefix...>", "like --write, but in hexadecimal"))
     .option(
       "--expires <duration>",
-      "how long the rights last, in minutes, hours or days: 90m, 12h, 30d (default: no expiry)",
-      parseExpiry,
+      "how long the rights last, such as 90m, 12h or 30d (default: no expiry)",
+      millisecondsIn({ min: "1m", max: "10y" }),
     );
 }
 

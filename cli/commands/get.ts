@@ -1,4 +1,4 @@
-/** `kv get` and `kv delete`. Both exit with code 1 when the key does not exist. */
+/** `kv get` and `kv delete`. Both exit with code 1 when the key does not exist. A prefix without keys is no failure. */
 
 import { Command, Option } from "commander";
 import type { Consistency, DeletedRange } from "../../client/base/kv-types.ts";
@@ -141,14 +141,14 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(base64Option())
     .addHelpText(
       ...helpTail({
-        notes: `Exit code 1 if the key does not exist; a receipt then proves that.\n${RECEIPT_NOTE}`,
+        notes: `Exit code 1 if the key does not exist; a receipt then proves that. For a prefix, it is 0 even if no key was deleted.\n${RECEIPT_NOTE}`,
         json: '{"key","deleted":true,"revision":"16"}, for a prefix {"deleted":3,"revision":"16"}; keyBase64 for bytes that are not UTF-8',
         examples: ["kv delete greeting", "kv delete lock --if-revision 12", "kv delete --prefix session/"],
       }),
     )
     .action(async (key: string | undefined, options: DeleteOptions, command: Command) => {
       const globals = globalsOf(command);
-      if (options.prefix !== undefined) return await deletePrefix(io, { command, key, options, end });
+      if (options.prefix !== undefined) return await deletePrefix(io, { command, key, options });
       if (key === undefined) {
         return command.error("error: missing required argument 'key'", { code: "commander.missingArgument" });
       }
@@ -177,9 +177,9 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
 
 async function deletePrefix(
   io: Io,
-  given: { command: Command; key: string | undefined; options: DeleteOptions; end: (code: ExitCode) => void },
+  given: { command: Command; key: string | undefined; options: DeleteOptions },
 ): Promise<void> {
-  const { command, key, options, end } = given;
+  const { command, key, options } = given;
   const globals = globalsOf(command);
   if (key !== undefined || options.ifRevision !== undefined) {
     throw usageError("--prefix cannot be used together with KEY or --if-revision");
@@ -190,12 +190,7 @@ async function deletePrefix(
     { globals, io, receipt: options.receipt },
     {
       write: (kv) => deleteWithProgress(io, kv, prefix),
-      async report(outcome) {
-        await writeOut(io, deletedRangeText(globals.output, outcome));
-        if (outcome.deleted > 0) return;
-        writeErr(io, `kv: not found: no key begins with ${printable(prefix)}\n`);
-        end(EXIT.NOT_FOUND);
-      },
+      report: (outcome) => writeOut(io, deletedRangeText(globals.output, outcome)),
       done: ({ revision, deleted }) => ({ type: "delete", keys: { prefix }, revision, deleted }),
     },
   );

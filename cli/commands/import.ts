@@ -17,13 +17,13 @@ import type { EtcdCopy } from "../import/from-etcd.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
 import type { Source } from "../import/sources.ts";
+import { parseTtl } from "../input/durations.ts";
 import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
 import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
-import { parseTtl } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
@@ -99,7 +99,7 @@ export function importCommand(io: Io): Command {
     .option("--etcd-user <name>", "etcd user name; the password is read from ETCDCTL_PASSWORD (default: ETCDCTL_USER)")
     .addOption(leasedKeysOption())
     .option(
-      "--leased-ttl <time>",
+      "--leased-ttl <duration>",
       "import keys that have a lease or TTL with this new TTL, such as 90, 10m or 12h; other keys stay permanent",
       parseTtl,
     )

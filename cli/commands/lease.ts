@@ -10,9 +10,9 @@ import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
+import { parseTtl } from "../input/durations.ts";
 import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { parseLease } from "../input/numbers.ts";
-import { parseTtl } from "../terminal/duration.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
 import { deletedRangeText } from "../terminal/result-text.ts";
@@ -38,7 +38,7 @@ interface Granted {
 function grantCommand(io: Io): Command {
   return new Command("grant")
     .description("create a lease")
-    .argument("<seconds>", `TTL: at least ${LEASE_SECONDS_MIN} seconds, or a duration such as 10m`, parseTtl)
+    .argument("<duration>", `TTL, such as 60 or 10m; at least ${LEASE_SECONDS_MIN} seconds`, parseTtl)
     .addHelpText(
       ...helpTail({
         notes:

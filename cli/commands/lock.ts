@@ -12,14 +12,16 @@ import { textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import type { BytesKv } from "../cluster/session.ts";
+import { millisecondsIn, WAIT_MAX } from "../input/durations.ts";
 import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { checkKey } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { startGuard } from "../running/guarding.ts";
+import { asLockRefusal } from "../running/lock-refusal.ts";
 import { passingTo } from "../running/passing-signals.ts";
 import { endTree } from "../running/process-tree.ts";
 import { codeOfSignal, environmentOf, getsOwnGroup, newTree, startCommand, wordsOf } from "../running/run-command.ts";
-import { formatDurationMs, parseDurationMs } from "../terminal/duration.ts";
+import { formatDurationMs } from "../terminal/duration.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Signals } from "../terminal/interrupt.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
@@ -42,13 +44,16 @@ interface LockOptions {
 export function lockCommand(io: Io, end: (code: number) => void): Command {
   return new Command("lock")
     .description("run a command while holding a lock")
-    .usage("[options] <name> -- COMMAND...")
+    .usage("[options] <name> [--] COMMAND...")
     .argument("<name>", "lock name; the lock's keys are NAME/...")
-    .argument("[command...]", "after --: the command to run")
+    .argument(
+      "[command...]",
+      "the command to run; write -- before it if its arguments include -- or an option that kv has too",
+    )
     .option(
       "--wait <duration>",
       "how long to wait for the lock; 0 tries once without waiting (default: forever)",
-      (text) => (/^0+(ms|s|m|h)?$/.test(text) ? 0 : parseDurationMs(text)),
+      millisecondsIn({ min: "0s", max: WAIT_MAX }),
     )
     .option(
       "-E, --conflict-exit-code <code>",
@@ -67,7 +72,7 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
           // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the shell's syntax
           'lets only the current holder write; use it as "${KV_LOCK_HELD:?}", which fails if it is not set.',
         examples: [
-          "kv lock reports -- ./make-reports.sh",
+          "kv lock reports ./make-reports.sh",
           `kv lock reports --wait 10s -- sh -c 'echo "holder $KV_FENCING_NUMBER"'`,
           "kv lock nightly --wait 0 --conflict-exit-code 0 -- ./nightly.sh",
         ],
@@ -78,7 +83,7 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
       const { own, after: words } = wordsOf(command);
       const [name = ""] = own;
       if (own.length !== 1 || !words?.length) {
-        throw usageError("specify the lock name, then -- and the command to run: kv lock NAME -- COMMAND");
+        throw usageError("specify the lock name and the command to run: kv lock NAME -- COMMAND");
       }
       checkKey(utf8(name));
       const wait =
@@ -95,7 +100,7 @@ type Locking = Pick<BytesKv, "lock" | "tryLock">;
 
 /** Returns the exit code of the command, or `conflictExitCode`. */
 export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<number> {
-  const lock = await taken(kv, task);
+  const lock = await taken(kv, task).catch((error: unknown) => Promise.reject(asLockRefusal(error, task.name)));
   if (!lock) {
     const still = task.wait?.ms ? `still has the lock after ${formatDurationMs(task.wait.ms)}` : "has the lock";
     if (task.conflictExitCode === undefined) throw new CommandExit(EXIT.UNAVAILABLE, `another client ${still}`);

@@ -1,9 +1,9 @@
 /** `kv mirror`: serves one prefix with proofs over HTTP (docs/operating/mirrors.md). */
-import { Command, InvalidArgumentError, Option } from "commander";
+import { Command, Option } from "commander";
 import { mirroredFault } from "../../protocol/config/mirrored.ts";
+import { WAIT_MAX, wholeSecondsIn } from "../input/durations.ts";
 import { chooseCluster, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
-import { parseDurationMs } from "../terminal/duration.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 
@@ -13,6 +13,7 @@ interface MirrorOptions {
   readonly prefix?: string;
   readonly all?: true;
   readonly listen: Address;
+  /** In seconds. */
   readonly every: number;
 }
 
@@ -29,8 +30,9 @@ export function mirrorCommand(io: Io): Command {
     )
     .addOption(
       new Option("--every <duration>", "how often to fetch a new signed tree head, in whole seconds")
-        .argParser(parseIntervalMs)
-        .default(5_000, "5s"),
+        // Replicas sign one tree head per second.
+        .argParser(wholeSecondsIn({ min: "1s", max: WAIT_MAX }))
+        .default(5, "5s"),
     )
     .addHelpText(
       ...helpTail({
@@ -57,15 +59,8 @@ export function mirrorCommand(io: Io): Command {
       await runMirror(globals, io, {
         prefix,
         listen: options.listen,
-        everyMs: options.every,
+        everyMs: options.every * 1_000,
         format,
       });
     });
-}
-
-function parseIntervalMs(text: string): number {
-  const ms = parseDurationMs(text);
-  if (ms % 1_000 !== 0)
-    throw new InvalidArgumentError("Replicas sign one tree head per second; use whole seconds, such as 1s.");
-  return ms;
 }

@@ -9,6 +9,7 @@ import { textOf } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { CONFIG_FORMATS, formatOfFile, PLAIN_KEYS_OPTION } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
+import { parseTtl } from "../input/durations.ts";
 import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { argumentIn, base64Option } from "../input/keys.ts";
@@ -17,7 +18,6 @@ import { invocationOf } from "../proposal/connection.ts";
 import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import type { Earlier } from "../restore/earlier.ts";
 import type { RestoreOptions } from "../restore/restoring.ts";
-import { parseTtl } from "../terminal/duration.ts";
 import { EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
@@ -52,7 +52,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
     .addOption(formerViewOption())
     .addOption(
       new Option(
-        "--leased-ttl <time>",
+        "--leased-ttl <duration>",
         "restore keys that had a lease or TTL with this new TTL, such as 90, 10m or 12h",
       )
         .argParser(parseTtl)

@@ -9,6 +9,7 @@ import { type ClusterChoice, knownView, newestFile } from "../../client/files/kn
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { withKv } from "../cluster/session.ts";
+import { wholeSecondsIn } from "../input/durations.ts";
 import { DEFAULT_TIMEOUT_MS, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
@@ -55,15 +56,16 @@ function showCommand(io: Io): Command {
 
 interface SetOptions extends Partial<HistoryLimits>, ProposeOptions {}
 
-const limitOption = (name: keyof HistoryLimits, text: string): Option =>
+const limitOption = (name: "changes" | "bytes", text: string): Option =>
   new Option(`--${name} <n>`, `${text}, at least ${HISTORY_LIMITS[name].min}`).argParser(
     integerIn(HISTORY_LIMITS[name]),
   );
 
 function setCommand(io: Io): Command {
+  const age = { min: `${HISTORY_LIMITS.seconds.min}s`, max: `${HISTORY_LIMITS.seconds.max}s` };
   return settingCommand("set")
     .description("set how much history the cluster retains (needs an administrator key)")
-    .addOption(limitOption("seconds", "maximum age of a change"))
+    .option("--seconds <duration>", `maximum age of a change, such as 7d; at least ${age.min}`, wholeSecondsIn(age))
     .addOption(limitOption("changes", "maximum number of changes"))
     .addOption(limitOption("bytes", "maximum total size of all changes"))
     .addHelpText(
@@ -74,7 +76,7 @@ function setCommand(io: Io): Command {
           "on each replica, and disk space for its key and value.",
         json: `{"seconds":86400,"changes":5000000,"bytes":4294967296}; ${PROPOSED_JSON}`,
         examples: [
-          "kv retention set --seconds 86400",
+          "kv retention set --seconds 1d",
           "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296",
         ],
       }),

@@ -17,10 +17,10 @@ import { credibleExecuted, listAbsences, listFaults } from "../cluster/health.ts
 import type { Probed } from "../cluster/probe-answers.ts";
 import { networkOf } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
+import { millisecondsIn, parseDurationMs, WAIT_MAX } from "../input/durations.ts";
 import { chooseCluster, clusterPathOf, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, reading } from "../proposal/connection.ts";
-import { parseDurationMs } from "../terminal/duration.ts";
 import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { sizesOf } from "./init.ts";
@@ -76,7 +76,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
     .option(
       "--wait <duration>",
       "first wait up to this long for the cluster file and a quorum, or until --check succeeds: 30s, 2m",
-      parseDurationMs,
+      millisecondsIn({ min: "0s", max: WAIT_MAX }),
     )
     .option(
       "--watch",

@@ -16,6 +16,7 @@ import { administers, type ReplicaId, type View } from "../../protocol/ordering/
 import { askerFor } from "../cluster/asker.ts";
 import { followOnlyMember } from "../cluster/follow.ts";
 import { networkOf, withKv } from "../cluster/session.ts";
+import { parseValidityMs } from "../input/durations.ts";
 import { chooseCluster, globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
@@ -24,7 +25,6 @@ import { invocationOf } from "../proposal/connection.ts";
 import { knownMember } from "../proposal/keys.ts";
 import { forceOption, nameOption, type ProposeOptions, parseName, withPropose, withWait } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
-import { parseValidityMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { counted } from "../terminal/text.ts";

@@ -1,6 +1,6 @@
 /** The options that say when a written key is deleted. */
 import { Option } from "commander";
-import { parseTtl } from "../terminal/duration.ts";
+import { parseTtl } from "./durations.ts";
 import { parseLease } from "./numbers.ts";
 
 export interface ExpiryFlags {
@@ -18,8 +18,8 @@ export function leaseOption(): Option {
 }
 
 export function ttlOption(keys = "the key"): Option {
-  const text = `delete ${keys} after this time: seconds, or a duration such as 10m, 12h or 7d`;
-  return new Option("--ttl <seconds>", text).argParser(parseTtl).conflicts("lease");
+  const text = `delete ${keys} after this time, such as 90s, 10m, 12h or 7d`;
+  return new Option("--ttl <duration>", text).argParser(parseTtl).conflicts("lease");
 }
 
 export function keepTtlOption(): Option {

@@ -20,10 +20,10 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { parseDurationMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { FORMATS, type Format } from "../terminal/io.ts";
+import { parseDurationMs } from "./durations.ts";
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
 export const DEFAULT_DIRECTORY = ".kv";

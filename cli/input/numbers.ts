@@ -17,16 +17,6 @@ export function limitOption(things: string): Option {
   );
 }
 
-export function numberIn(range: { min: number; max: number }): (text: string) => number {
-  return (text) => {
-    const value = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
-    if (!(value >= range.min && value <= range.max)) {
-      throw new InvalidArgumentError(`It must be a number from ${range.min} to ${range.max}.`);
-    }
-    return value;
-  };
-}
-
 export function parseRevision(text: string): bigint {
   if (!/^\d{1,16}$/.test(text)) throw new InvalidArgumentError("A revision must be a positive integer.");
   const revision = BigInt(text);

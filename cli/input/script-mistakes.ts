@@ -8,7 +8,7 @@ import { type Command, CommanderError, type Option } from "commander";
 import { isSecretAsPath, tildeFault } from "../../platform/path-mistakes.ts";
 import { hasSecretKey, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { variableFault } from "../../protocol/config/variable-text.ts";
-import { type CommandExit, usageError } from "../terminal/exit.ts";
+import { AS_DATA, type CommandExit, usageError } from "../terminal/exit.ts";
 import { variableOf } from "./globals.ts";
 import { takesAnyBytes } from "./key-arguments.ts";
 
@@ -121,8 +121,11 @@ export function refuseRepeatedOptions(command: Command): void {
 /** The failure of `kv put "$key" "$value"` if one of them was taken for --help or --version; otherwise null. */
 export function helpInsteadOfData(error: unknown, command: Command): CommandExit | null {
   if (!(error instanceof CommanderError) || !command.registeredArguments.some(takesAnyBytes)) return null;
-  const isHelp = error.code === "commander.helpDisplayed" && command.args.length > 1;
+  // After a complete command line, as in `kv get KEY --help`, there is no place for more data.
+  const places = command.registeredArguments.filter(({ variadic }) => !variadic).length;
+  const { length } = command.args;
+  const isHelp = error.code === "commander.helpDisplayed" && length > 1 && length <= places;
   if (!isHelp && error.code !== "commander.version") return null;
   const option = isHelp ? "--help" : "--version";
-  return usageError(`nothing was done, because of ${option}; if that is a key or a value, write -- before KEY`);
+  return usageError(`nothing was done, because of ${option}; if that is a key or a value, ${AS_DATA}`);
 }

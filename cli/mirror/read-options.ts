@@ -1,7 +1,7 @@
 /** The options with which `kv get` and `kv range` read from mirrors. */
 import { type Command, Option } from "commander";
+import { parseDurationMs } from "../input/durations.ts";
 import { parseRevision } from "../input/numbers.ts";
-import { parseDurationMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 
 export interface FromMirrors {

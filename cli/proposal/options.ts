@@ -3,8 +3,8 @@
 import { Command, InvalidArgumentError, Option } from "commander";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { parseDurationMs, parseValidityMs } from "../input/durations.ts";
 import { integerIn } from "../input/numbers.ts";
-import { parseDurationMs, parseValidityMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 

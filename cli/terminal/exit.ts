@@ -122,6 +122,9 @@ function textOf({ message, code }: QuorateError): string {
   return text.includes(code) ? text : `${text} [${code}]`;
 }
 
+/** Every word after `--` is data, so the advice must also place the options. */
+export const AS_DATA = "write all options first, and then -- KEY";
+
 const TAKES_VALUE = new Set(["put", "cas"]);
 
 function usageEnding(error: CommanderError, verb: string | null): Ending {
@@ -138,9 +141,13 @@ function usageEnding(error: CommanderError, verb: string | null): Ending {
       line: prefixed(`${message.replace(/\s*\(Did you mean.*/, "")}; use: ${right}`),
     };
   }
-  const dashed = verb !== null && TAKES_VALUE.has(verb) && /unknown option '-/.test(message);
-  const todo = dashed ? `put -- before KEY if the value begins with -, or see ${help}` : `see ${help}`;
-  return { exitCode: EXIT.USAGE, line: prefixed(`${message}; ${todo}`) };
+  return { exitCode: EXIT.USAGE, line: prefixed(`${message}; ${dashesAdvice(message, verb)}see ${help}`) };
+}
+
+function dashesAdvice(complaint: string, verb: string | null): string {
+  if (/^too many arguments.*, --[a-z]/.test(complaint)) return "write all options before --, or ";
+  const isValue = verb !== null && TAKES_VALUE.has(verb) && /unknown option '-/.test(complaint);
+  return isValue ? `if the value begins with -, ${AS_DATA} VALUE, or ` : "";
 }
 
 /** Hides secret keys, because messages quote arguments and end up in logs. */

@@ -17,9 +17,9 @@ import type { Condition, NestedTxn, Operation, Relation } from "../../client/com
 import { compare, op } from "../../client/kv/operations.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RELATIONS } from "../../protocol/store/store-commands.ts";
+import { parseTtl } from "../input/durations.ts";
 import { LineError, part } from "../input/jsonl.ts";
 import { checkKey, checkValue, prefixToDelete } from "../input/keys.ts";
-import { parseTtl } from "../terminal/duration.ts";
 import { CommandExit } from "../terminal/exit.ts";
 import type { Fields } from "./text.ts";
 

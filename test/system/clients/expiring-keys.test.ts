@@ -48,7 +48,7 @@ test("kv put, cas, txn and import set or keep a TTL, and kv get shows it", async
   const refused: [line: string, stdin: string, message: RegExp][] = [
     [`cas k v --expect 1 --ttl 60 ${lease}`, "", /cannot be used with/],
     ["txn", `put k v --ttl 60 ${lease}`, /line 1: specify either ttl or lease/],
-    ["txn", "put k v --ttl 4", /line 1: "ttl" is invalid. It must be from 5/],
+    ["txn", "put k v --ttl 4", /line 1: "ttl" is invalid. It must be from 5s/],
     ["put k v --keep-ttl --propose", "", /proposal cannot write a key with --keep-ttl/],
     [`import ${file} --ttl 60 --leased-keys permanent`, "", /cannot be used together/],
     ["import --from-etcd 127.0.0.1:1 --keep-ttl", "", /cannot be used with/],

@@ -32,9 +32,9 @@ describe("a kv usage error (exit code 2)", () => {
       /choices are simple, json, table, raw; see kv get --help/,
     ],
     [
-      "shows valid durations for a --timeout without a unit",
-      ["--timeout", "3", "get", "a"],
-      /500ms, 3s, 1m; see kv get --help/,
+      "shows valid durations for a --timeout that is none",
+      ["--timeout", "soon", "get", "a"],
+      /500ms, 30s, 10m, 1h30m or 7d; see kv get --help/,
     ],
     [
       "names an unknown option and points to kv get --help",
@@ -69,14 +69,14 @@ describe("a kv usage error (exit code 2)", () => {
     ],
     ["says that kv bench --mix needs a weight above zero", ["bench", "--mix", "put=0"], /at least one weight/i],
     [
-      "lists the valid units for an --expires in seconds",
+      "names the range of --expires if it is too short",
       ["client", "grant", "--expires", "5s"],
-      /minutes, hours or days: 90m, 12h, 30d; see kv client grant --help/,
+      /from 1m to 10y; see kv client grant --help/,
     ],
     [
       "points to the subcommand's help for a bad --timeout between kv view and set-f",
-      ["view", "--timeout", "3", "set-f"],
-      /500ms, 3s, 1m; see kv view set-f --help/,
+      ["view", "--timeout", "soon", "set-f"],
+      /500ms, 30s, 10m, 1h30m or 7d; see kv view set-f --help/,
     ],
     ["suggests kv delete for kv del", ["del", "k"], /^kv: unknown command 'del'; use: kv delete KEY\n$/],
     ["suggests kv put for kv set", ["set", "k", "v"], /^kv: unknown command 'set'; use: kv put KEY VALUE\n$/],
@@ -148,19 +148,15 @@ describe("a kv usage error (exit code 2)", () => {
     [
       "shows the syntax of kv lock if the command to run is missing",
       ["lock", "name"],
-      /then -- and the command to run: kv lock NAME -- COMMAND/,
+      /name and the command to run: kv lock NAME -- COMMAND/,
     ],
-    [
-      "shows the syntax of kv lock if -- is missing before the command",
-      ["lock", "name", "sh"],
-      /kv lock NAME -- COMMAND/,
-    ],
+    ["shows the syntax of kv lock if two names precede --", ["lock", "name", "other", "--", "sh"], /NAME -- COMMAND/],
     ["shows the syntax of kv lock if the lock name is missing", ["lock", "--", "sh"], /kv lock NAME -- COMMAND/],
     ["says that the key is empty if kv lock gets an empty lock name", ["lock", "", "--", "sh"], /the key is empty/],
     [
       "gives the valid range for a lease TTL below 5 seconds",
       ["lease", "grant", "4"],
-      /from 5 to 9000000000 seconds; see kv lease grant --help/,
+      /from 5s to 9000000000s; see kv lease grant --help/,
     ],
     [
       "says that a lease id has 16 hexadecimal digits if it is too short",
@@ -175,7 +171,7 @@ describe("a kv usage error (exit code 2)", () => {
     [
       "suggests -- if the value of kv put begins with a dash",
       ["put", "k", "-5x"],
-      /put -- before KEY if the value begins with -/,
+      /if the value begins with -, write all options first, and then -- KEY VALUE/,
     ],
     [
       "points to kv client --help for an unknown subcommand of kv client",
@@ -304,9 +300,9 @@ describe("kv's global options and input checks", () => {
     const dev = ["dev", "--dir", folder.in("c/cluster.json")];
     expect((await kv(dev, { env })).err).not.toContain("not supported by this command");
     expect((await kv([...dev, "-o", "json"], { env })).err).toContain("not supported by this command");
-    expect(await kv(["id"], { env: { ...env, KV_TIMEOUT: "5" } })).toMatchObject({
+    expect(await kv(["id"], { env: { ...env, KV_TIMEOUT: "soon" } })).toMatchObject({
       code: 2,
-      err: "kv: KV_TIMEOUT=5: Expected a number and a unit: 500ms, 3s, 1m.\n",
+      err: "kv: KV_TIMEOUT=soon: Expected a duration such as 500ms, 30s, 10m, 1h30m or 7d.\n",
     });
     expect((await kv(["id"], { env: { ...env, KV_OUTPUT: "xml" } })).err).toMatch(/KV_OUTPUT=xml: .*simple, json/);
   });

@@ -1,4 +1,5 @@
 /** In-memory streams and temporary folders for tests of the command line. */
+import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { beforeEach } from "vitest";
 import type { Network } from "../../../admin/members/network.ts";
 import { run } from "../../../cli/program.ts";
 import type { Io } from "../../../cli/terminal/io.ts";
+import { foreignOptions } from "./foreign-options.ts";
 
 class Collector extends Writable {
   readonly isTTY: boolean;
@@ -64,10 +66,12 @@ export interface Ran {
   readonly err: string;
 }
 
-/** Runs one command line in this process. */
+/** Runs one command line in this process. It fails the test if a message advises an option that the command lacks. */
 export async function kv(argv: readonly string[], options: Parameters<typeof testIo>[0] = {}): Promise<Ran> {
   const io = testIo(options);
   const code = await run(argv, io);
+  const foreign = await foreignOptions(argv, io.err(), testIo());
+  assert.deepEqual(foreign, [], `kv ${argv.join(" ")} names an option that it lacks: ${io.err()}`);
   return { code, out: io.out(), err: io.err() };
 }
 

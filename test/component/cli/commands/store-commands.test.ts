@@ -131,14 +131,14 @@ describe("the CLI at protocol level 2", () => {
     );
   });
 
-  test("kv delete --prefix deletes the matching keys, and exits with 1 if there are none", async () => {
+  test("kv delete --prefix deletes the matching keys, and succeeds if there are none", async () => {
     const kv = commandsOn();
     for (const key of ["a/1", "a/2", "b"]) await kv(["put", key, "x"]);
     expect((await kv(["delete", "--prefix", "YS8=", "--base64"])).out).toBe("deleted 2 revision 4\n");
     expect(await kv(["delete", "--prefix", "a/"])).toEqual({
-      code: 1,
+      code: 0,
       out: "deleted 0 revision 4\n",
-      err: "kv: not found: no key begins with a/\n",
+      err: "",
     });
     expect((await kv(["range", "--keys-only"])).out).toBe("b\n");
   });

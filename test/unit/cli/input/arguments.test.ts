@@ -2,42 +2,14 @@
 import { InvalidArgumentError } from "commander";
 import { describe, expect, test } from "vitest";
 import { parseMix } from "../../../../cli/bench/workload.ts";
-import { integerIn, numberIn, parseExpectation, parseRevision } from "../../../../cli/input/numbers.ts";
-import { formatDurationMs, parseDurationMs } from "../../../../cli/terminal/duration.ts";
+import { integerIn, parseExpectation, parseRevision } from "../../../../cli/input/numbers.ts";
+import { formatDurationMs } from "../../../../cli/terminal/duration.ts";
 
 const refuses = (parse: (text: string) => unknown, texts: readonly string[]): void => {
   for (const text of texts) expect(() => parse(text), text).toThrow(InvalidArgumentError);
 };
 
-describe("kv's duration syntax", () => {
-  test.each([
-    ["500ms", 500],
-    ["3s", 3_000],
-    ["1.5s", 1_500],
-    ["1m", 60_000],
-    ["24h", 86_400_000],
-  ])("parses %s as %d ms", (text, durationMs) => {
-    expect(parseDurationMs(text)).toBe(durationMs);
-  });
-
-  test("rejects malformed and out-of-range durations as usage errors", () => {
-    refuses(parseDurationMs, [
-      "",
-      "3",
-      "s",
-      "-3s",
-      "3 s",
-      "3S",
-      "0s",
-      "0.1ms",
-      "25h",
-      "1e3s",
-      "3s5",
-      "١s",
-      "Infinitys",
-    ]);
-  });
-
+describe("a duration in kv's output", () => {
   test.each([
     [0, "0 ms"],
     [850.4, "850 ms"],
@@ -50,11 +22,9 @@ describe("kv's duration syntax", () => {
 });
 
 describe("kv's parser of numeric options", () => {
-  test("accepts plain integers and decimals within their range, and rejects other input", () => {
+  test("accepts plain integers within their range, and rejects other input", () => {
     expect(integerIn({ min: 1, max: 64 })("4")).toBe(4);
-    expect(numberIn({ min: 0.1, max: 10 })("2.5")).toBe(2.5);
     refuses(integerIn({ min: 1, max: 64 }), ["0", "65", "4.0", "", " 4", "0x4", "1e1", "four", "NaN"]);
-    refuses(numberIn({ min: 0.1, max: 10 }), ["0", "11", "", "-1", ".", "1e0", "Infinity"]);
   });
 
   test("parses revisions exactly, and accepts only positive safe integers", () => {

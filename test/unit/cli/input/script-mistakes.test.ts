@@ -88,10 +88,10 @@ test.each([
   ["export --prefix a/ --prefix=b/", "--prefix is given twice"],
   ["put k v --ttl 10 --ttl 100", "--ttl is given twice"],
   ["lease revoke 00000000075bcd15 --owner a --owner b", "--owner is given twice"],
-  ["put k --version", "write -- before KEY"],
-  ["put k --help", "write -- before KEY"],
-  ["put -h v", "write -- before KEY"],
-  ["delete --version", "write -- before KEY"],
+  ["put k --version", "and then -- KEY"],
+  ["put k --help", "and then -- KEY"],
+  ["put -h v", "and then -- KEY"],
+  ["delete --version", "and then -- KEY"],
   ["watch -- reboot", "needs KEY or --prefix"],
   ["watch -- key -- true", "needs KEY or --prefix"],
 ])("kv %s fails", async (line, why) => {
@@ -107,9 +107,12 @@ test.each([
   expect((await kv([...line.split(" "), "--cluster", "absent.json"])).err).toContain("absent.json does not exist");
 });
 
-test.each(["put --help", "help put", "--version"])("kv %s exits with 0", async (line) => {
-  expect(await kv(line.split(" "))).toMatchObject({ code: 0, err: "" });
-});
+test.each(["put --help", "help put", "--version", "get k --help", "put k v --ttl 60 -h"])(
+  "kv %s exits with 0",
+  async (line) => {
+    expect(await kv(line.split(" "))).toMatchObject({ code: 0, err: "" });
+  },
+);
 
 test.each(["KV_CLUSTER", "KV_CLUSTER_DATA", "KV_IDENTITY", "KV_IDENTITY_DATA"])(
   "an empty %s selects no default, but its partner, an option, and a command without that file work",

@@ -1,8 +1,10 @@
-/** The value of `kv put` and `kv cas` is text unless an option says otherwise, and never an empty input. */
+/** The value of `kv put` and `kv cas` is text unless an option says otherwise, and never an empty pipe. */
 import { mkdirSync, writeFileSync } from "node:fs";
+import { devNull } from "node:os";
 import { Command } from "commander";
 import { expect, test } from "vitest";
 import { fileOption, readValue } from "../../../../cli/input/value-input.ts";
+import { newCluster } from "../commands/fake-cluster.ts";
 import { folderPerTest, kv, testIo } from "../streams.ts";
 
 const folder = folderPerTest();
@@ -22,20 +24,42 @@ test("a value is the argument, the bytes of --file, or stdin", async () => {
   expect(await given(["k"], testIo({ stdin: "piped\n" }))).toBe("piped\n");
 });
 
-test.each(["@admin.key", "@", "-", "--file=admin.key"])("%s is text after --, and refused without it", async (text) => {
-  expect(await given(["--", "k", text])).toBe(text);
-  expect(await given(["k", "--", text])).toBe(text);
-  for (const verb of [["put"], ["cas", "--expect", "absent"]]) {
-    for (const after of [[], ["--"]]) {
-      const refused = { code: 2, err: expect.stringContaining("write -- before KEY") };
-      expect(await kv([...verb, "k", text, ...after], { stdin: "rest" })).toMatchObject(refused);
+test.each([`@${import.meta.filename}`, "@-", "-", "--file=admin.key"])(
+  "%s is text after --, and refused without it",
+  async (text) => {
+    expect(await given(["--", "k", text])).toBe(text);
+    expect(await given(["k", "--", text])).toBe(text);
+    for (const verb of [["put"], ["cas", "--expect", "absent"]]) {
+      for (const after of [[], ["--"]]) {
+        const refused = { code: 2, err: expect.stringContaining("write all options first, and then -- KEY VALUE") };
+        expect(await kv([...verb, "k", text, ...after], { stdin: "rest" })).toMatchObject(refused);
+      }
     }
-  }
+  },
+);
+
+test("a value that begins with @ is text if it names no file", async () => {
+  const belowFile = `@${import.meta.filename}/x`;
+  for (const text of ["@daily", "@", "@@", "@scope/package", `@${folder.path}`, belowFile, `@${"x".repeat(5_000)}`])
+    expect(await given(["k", text])).toBe(text);
 });
 
-test("an empty input is refused, from stdin and from a file", async () => {
-  writeFileSync(folder.in("empty"), "");
-  for (const words of [[], ["--file", "-"], ["--file", folder.in("empty")]])
+test("the advice for an ambiguous value stores it, with its options", async () => {
+  const { kv: on } = newCluster();
+  const text = `@${import.meta.filename}`;
+  expect(await on(`put --ttl 60 -- k ${text}`)).toMatchObject({ code: 0 });
+  expect(JSON.parse((await on("get k -o json")).out)).toMatchObject({ value: text, lease: expect.any(String) });
+  const late = { code: 2, err: expect.stringContaining("write all options before --") };
+  expect(await on(`put -- k ${text} --ttl 60`)).toMatchObject(late);
+});
+
+test.each(["", "\n", "\r\n"])("a regular file that holds %j is stored as it is", async (text) => {
+  writeFileSync(folder.in("file"), text);
+  expect(await given(["k", "--file", folder.in("file")])).toBe(text);
+});
+
+test("an empty input is refused from stdin, and from a file that is not regular", async () => {
+  for (const words of [[], ["--file", "-"], ["--file", devNull]])
     await expect(given(["k", ...words], testIo({ stdin: "" }))).rejects.toThrow("is empty; to store an empty value");
 });
 
@@ -55,7 +79,7 @@ test("a value is refused if it is too large, given twice, or in a missing file o
   await expect(given(["k", "--file", folder.in("dir")])).rejects.toThrow("is a directory");
 });
 
-test.each(["\n", "\r\n"])("the line end %j is refused as input, but accepted as an argument", async (text) => {
+test.each(["\n", "\r\n"])("the line end %j is refused on stdin, but accepted as an argument", async (text) => {
   await expect(given(["k"], testIo({ stdin: text }))).rejects.toThrow("is only a line end");
   expect(await given(["k", text])).toBe(text);
 });
