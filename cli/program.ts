@@ -93,7 +93,7 @@ export function buildProgram(streams: Io, end: (code: number) => void, more?: Co
     verbatim = program.opts().output === "json" || VERBATIM_COMMANDS.includes(command.name());
     setSecure(program.opts().secure === true);
     const { rawArgs } = program as Command & { rawArgs: string[] };
-    refuseLostBytes(rawArgs);
+    refuseLostBytes(command, rawArgs);
     refuseScriptMistakes(command, rawArgs);
     const isJson = program.opts().output === "json" || JSON_COMMANDS.includes(command.name());
     escapesJson = isJson && program.opts().utf8 !== true;

@@ -72,9 +72,10 @@ test.each(["s3cr\ufffdt", "s3cr\udce9t"])(
     ]) {
       const { code, err } = await kv(argv);
       const place = argv.findIndex((word) => word.includes(wrong)) + 1;
+      const advice = ["put", "range", "get"].includes(argv[0] ?? "") ? "--base64" : "rename such a file";
       expect({ code, err }).toEqual({
         code: 2,
-        err: expect.stringMatching(`argument ${place} is not UTF-8.*--base64`),
+        err: expect.stringMatching(`argument ${place} is not UTF-8.*${advice}`),
       });
       expect(err).not.toContain("s3cr");
     }
