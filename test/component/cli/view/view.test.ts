@@ -93,8 +93,8 @@ function becomeReady(member: Member): void {
     executed: 0,
     revision: "0",
     historyDigest: "",
-    level: 12,
-    levelNewest: 12,
+    level: LEVEL_NEWEST,
+    levelNewest: LEVEL_NEWEST,
   };
   statuses.set(member.adminPort, { replica: member.id, cluster: cluster.file.clusterId, ...position });
   readies.set(member.adminPort, () => {
@@ -239,8 +239,8 @@ describe("membership changes with kv view", () => {
       executed: 0,
       revision: "0",
       historyDigest: "",
-      level: 12,
-      levelNewest: 12,
+      level: LEVEL_NEWEST,
+      levelNewest: LEVEL_NEWEST,
     };
     const recovery = { phase: "checkpoint", donor: 1, sources: [], instance: 9, bytes: 43, bytesTotal: 100 };
     const pace = { bytesPerSecond: 0, secondsLeft: null, startedMs: 1 };

@@ -1,6 +1,8 @@
 // Tier: slow-unit
 /** What `kv import` and `kv restore` make of whole, damaged and foreign files. */
+
 import { describe, expect, test } from "vitest";
+import { numberText } from "../../../../cli/commands/history.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newCluster } from "./fake-cluster.ts";
 
@@ -232,9 +234,11 @@ describe("the output of other commands", () => {
     rejected("get none -o json", "not an object"),
     rejected("put z old -o json", "value is missing"),
     rejected("count -o json", "none of the keys"),
-    ...["delete z", "cas z old --expect absent", "lease grant 60", "whoami", "rule list", "compact 2"].map((command) =>
+    ...["delete z", "cas z old --expect absent", "lease grant 60", "whoami", "rule list"].map((command) =>
       rejected(`${command} -o json`, "unknown field"),
     ),
+    // The command itself would wait for ever, because no time passes in these replicas.
+    ["kv compact -o json", async () => numberText("json", "oldest", 2n), ...both(2, "unknown field")],
     [
       "kv txn -o json",
       async (output) => lines(await output("txn -o json", "\nget p/a\n\n")),

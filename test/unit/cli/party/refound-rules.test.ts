@@ -1,9 +1,11 @@
 // Tier: slow-unit
 /** Founding with a default quota, and from a snapshot with rules, owners and added clients. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { readParty } from "../../../../cli/party/read-party.ts";
 import { bytesOf, type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { clientIdOf, type Identity, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import { encodeJointWrite } from "../../../../protocol/governance/joint-write.ts";
@@ -172,7 +174,9 @@ test("kv party found --from-snapshot --clients open drops former writers' names,
 });
 
 test("kv party found rejects a lowered level, an outdated party file, and another party's old client key", async () => {
-  expect(await refusal({ level: 11 })).toMatch(/^2 .*of dave lowers the level from 12 to 11.* --level 11/);
+  expect(await refusal({ level: 11 })).toMatch(
+    new RegExp(`^2 .*of dave lowers the level from ${LEVEL_NEWEST} to 11.* --level 11`),
+  );
   expect(await refusal({ level: 11 }, "--level", "12")).toMatch(/^2 .*the party files give level 11/);
   expect(await refusal({ level: 11 }, "--level", "11")).toBe("0 ");
   expect(await refusal({ level: 10 }, "--level", "10")).toMatch(/^2 .*of dave is from too old a release/);
