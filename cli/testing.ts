@@ -247,7 +247,8 @@ function startProcess(): { ask(request: TestRequest): Promise<string>; end(): Pr
       if (waiting.length === 0 && child.connected) {
         // A forgotten cluster must not keep the test's process alive.
         child.unref();
-        child.channel?.unref();
+        // Bun's channel has no `unref`.
+        child.channel?.unref?.();
       }
       if ("code" in answer) throw new QuorateError(answer.code, answer.message);
       return answer.directory;
