@@ -4,8 +4,9 @@ import type { Bounds, CallOptions, Entry, InvalidOptions, StampOptions } from ".
 /** Options of `Kv.cache`. `signal` and `timeoutMs` apply to the requests of the first load. */
 export interface CacheOptions extends Bounds, CallOptions, StampOptions {
   /**
-   * What happens to a key that is not UTF-8, or whose value the codec rejects. By default ("skip") and with a function,
-   * the cache treats the key as absent until it gets a valid value. "throw" ends the cache.
+   * What happens to a key that is not UTF-8, or whose value the codec rejects. The cache treats it as absent until it
+   * gets a valid value, and by default emits a warning for each of the first 100 such keys. A function is called
+   * instead, "skip" reports nothing, and "throw" ends the cache.
    */
   readonly onInvalid?: InvalidOptions["onInvalid"];
   /**

@@ -11,9 +11,10 @@ import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, timeoutOf } from "../base/arguments.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
-import type { CallOptions, Entry } from "../base/kv-types.ts";
+import type { CallOptions, Entry, InvalidEntry } from "../base/kv-types.ts";
 import { CALL, checkOptions, invalidCall, kindOf } from "../base/options.ts";
 import { levelTooLow } from "../base/results.ts";
+import { quoted } from "../base/text.ts";
 import { emitWarning } from "../base/warning.ts";
 import type { Commands } from "../commands/commands.ts";
 import { withWriter } from "../commands/decoding.ts";
@@ -35,6 +36,8 @@ const MAX_BYTES = 1024 ** 3;
 const ASK_AFTER_MS = 100;
 const PROBE_MS_MIN = 2_000;
 const PROBE_MS_MAX = 16_000;
+/** Bounded, because anyone who may write the range could flood the log. */
+const WARNINGS_MAX = 100;
 
 /**
  * A copy of a range in memory, which a watch keeps up to date. It always shows the store at one revision, so never half
@@ -57,9 +60,16 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   /** When the newest probe began. Null once it has ended. */
   #probedAtMs: number | null = null;
   #probeMs = PROBE_MS_MIN;
+  readonly #warnedOf = new Set<string>();
+  /** Without the reason, which may quote the value. */
+  readonly #warn = ({ key }: InvalidEntry): void => {
+    if (this.#warnedOf.has(key) || this.#warnedOf.size >= WARNINGS_MAX) return;
+    this.#warnedOf.add(key);
+    emitWarning(`a cache leaves out ${quoted(key)}, which it cannot decode; pass onInvalid to handle such entries`);
+  };
 
   private constructor(commands: Commands, scope: Scope<T>, options: CacheOptions) {
-    const { onInvalid = "skip" } = options;
+    const { onInvalid } = options;
     this.#commands = commands;
     this.#scope = scope;
     this.#options = {
@@ -199,22 +209,12 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   }
 
   #newContents(): Contents<T> {
-    const { stamps, owner, onInvalid, maxBytes = MAX_BYTES } = this.#options;
+    const { stamps, owner, onInvalid = this.#warn, maxBytes = MAX_BYTES } = this.#options;
     return new Contents(this.#scope, { stamps, owner, onInvalid }, countOf(maxBytes, "maxBytes"), this.#owners);
   }
 
   #reader(call: CallOptions): ReturnType<typeof pageReader> {
-    const { prefix, from, to, stamps, owner, onInvalid } = this.#options;
-    return pageReader(this.#commands, this.#scope, {
-      prefix,
-      from,
-      to,
-      stamps,
-      owner,
-      onInvalid,
-      ...call,
-      consistency: "linearizable",
-    });
+    return pageReader(this.#commands, this.#scope, { ...this.#options, ...call, consistency: "linearizable" });
   }
 
   async #load(call: CallOptions): Promise<void> {
