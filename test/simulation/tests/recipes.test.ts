@@ -1,8 +1,11 @@
 // Tier: simulation
-/** The registration and the leader follower of examples/recipes/, in a cluster that loses its quorum. */
+/**
+ * The registration, the leader follower and the semaphore of examples/recipes/, when programs or the quorum are lost.
+ */
 import { expect, test } from "vitest";
 import { followLeader } from "../../../examples/recipes/follow-leader.ts";
 import { register } from "../../../examples/recipes/registration.ts";
+import { acquire, type Permit } from "../../../examples/recipes/semaphore.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 /** Longer than the leases, and than several timeouts. */
@@ -68,5 +71,50 @@ test("the follower of an election reports each leader once, also if it starts or
     stop.abort();
     await following;
     expect(seen).toEqual([null, "a", "b", null, "c"]);
+  });
+});
+
+test("a semaphore admits its number of holders in order, and skips those that give up or die", async () => {
+  const world = new FaultFreeWorld({ seed: 3 });
+  await world.play(600, async () => {
+    const [kv, dying] = [await world.connect("workers", 0), await world.connect("dying", 1)];
+    const stop = new AbortController();
+    const permits = new Map<string, Permit>();
+    const failed: string[] = [];
+    for (const name of "abcdef") {
+      acquire(name === "b" ? dying : kv, "s/", 2, name === "d" ? { signal: stop.signal } : {}).then(
+        (permit) => permits.set(name, permit),
+        () => failed.push(name),
+      );
+      await world.scheduler.sleep(SECOND_US);
+    }
+    const admitted = async (seconds: number): Promise<string> => {
+      await world.scheduler.sleep(seconds * SECOND_US);
+      return [...permits.keys()].join("");
+    };
+    const holds = async (name: string): Promise<boolean> =>
+      (
+        await kv
+          .txn()
+          .if((permits.get(name) as Permit).held)
+          .commit()
+      ).succeeded;
+    expect(await admitted(60)).toBe("ab");
+    stop.abort();
+    expect([await admitted(1), failed]).toEqual(["ab", ["d"]]);
+    await permits.get("a")?.release();
+    expect(await admitted(1)).toBe("abc");
+    await dying.close();
+    expect(await admitted(60)).toBe("abce");
+    expect([await holds("a"), await holds("b"), await holds("c"), await holds("e")]).toEqual([
+      false,
+      false,
+      true,
+      true,
+    ]);
+    // The outage costs the holders and the waiter their leases.
+    await outage(world);
+    expect([await admitted(1), failed, permits.get("c")?.signal.aborted]).toEqual(["abce", ["d", "f"], true]);
+    expect(await kv.count({ prefix: "s/" })).toBe(0);
   });
 });
