@@ -6,8 +6,9 @@ import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypt
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
 import { checkOptions, checkSurplus, invalidCall, isRecord, type Known, kindOf } from "./base/options.ts";
+import type { ViewStore } from "./connections/view-follower.ts";
 import { readClusterFile, readIdentityFile, readOrCreateKeyFile } from "./files/identity-file.ts";
-import { addressesBeside, requireViewFile, viewFile, viewsBeside } from "./files/view-file.ts";
+import { requireViewFile, viewFile, viewFilesBeside } from "./files/view-file.ts";
 import type { Kv } from "./kv/kv.ts";
 import {
   type ConnectionOptions,
@@ -27,9 +28,8 @@ interface Files {
   /** The path of the client's key file, or the keys themselves. Defaults to `client.key` next to the cluster file. */
   readonly identity?: string | Identity | undefined;
   /**
-   * The file in which the client keeps the chain of views that it has verified, instead of `views`. Without either
-   * option, it reads `cluster.json.views`, which `kv` keeps, and writes no file. Unless `views` is given, it also reads
-   * `cluster.json.addresses`. These two are read only if `cluster` is a path.
+   * The file in which the client keeps the views that it has verified, instead of `views`. If `cluster` is a path, the
+   * default is `cluster.json.views` next to it, which `kv` uses too.
    */
   readonly viewFile?: string | undefined;
   /** Connect with wss:, to replicas that have a certificate or to proxies in front of them. False by default. */
@@ -84,18 +84,11 @@ export async function connectService(options: ConnectServiceOptions): Promise<Se
   return openService({ ...options, ...(await endsOf(options)) });
 }
 
-/** The client saves newer views only if the caller gave `views` or `viewFile`. */
-function viewsFor({
-  cluster,
-  views,
-  viewFile: keptIn,
-}: Pick<ConnectServiceOptions, "views" | "viewFile"> & Pick<Files, "cluster">) {
+function viewsFor({ cluster, views, viewFile: keptIn }: ConnectServiceOptions): ViewStore | undefined {
   if (views) return views;
-  const addresses = typeof cluster === "string" ? addressesBeside(cluster) : undefined;
   if (keptIn !== undefined) requireViewFile(keptIn);
-  if (keptIn !== undefined) return { ...viewFile(keptIn, addresses), saveAddresses: () => undefined };
-  if (typeof cluster !== "string") return undefined;
-  return { ...viewFile(viewsBeside(cluster), addresses), save: () => undefined, saveAddresses: () => undefined };
+  if (typeof cluster === "string") return viewFilesBeside(cluster, keptIn);
+  return keptIn === undefined ? undefined : viewFile(keptIn);
 }
 
 export async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pick<ServiceConnectionOptions, "views">> {

@@ -267,6 +267,11 @@ export class Connection {
     else this.rereadTime(this.#toldTime.ageMsMax + this.#place.position * REREAD_TURN_MS);
   }
 
+  /** Call after the process was frozen. */
+  thaw(): void {
+    this.#heartbeat?.testNow(() => this.#redial(SILENT));
+  }
+
   /** Redials if the cluster's time was read too long ago, because only a HELLO tells it. */
   rereadTime(ageMsMax = TOLD_TIME_AGE_MS): void {
     if (!this.#ready || this.#toldTime.ageMs < ageMsMax) return;

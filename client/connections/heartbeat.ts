@@ -87,6 +87,15 @@ export class Heartbeat {
     return true;
   }
 
+  /** Does not wait for ticks. A live channel answers its ping before a new one has finished its handshake. */
+  testNow(onDead: () => void): void {
+    this.#heard = false;
+    this.#ping();
+    this.#beginTest(0, () => {
+      if (!this.#heard && !this.receiving && !this.#uploads) onDead();
+    });
+  }
+
   stop(): void {
     this.#test?.channel.close();
     this.#test = null;
@@ -112,13 +121,17 @@ export class Heartbeat {
     this.#channel.send(encodeSignal(this.#blind ? "BLIND_PING" : "PING"));
   }
 
-  #beginTest(sinceMs: number): void {
+  #beginTest(sinceMs: number, onGreeted?: () => void): void {
     this.stop();
     // A refused test connection also counts as a response: it shows that the replica is not merely busy.
     const answer = (): void => {
       test.answered = true;
     };
-    const test = { channel: this.#dial({ onFrame: answer, onClosed: answer }), sinceMs, answered: false };
+    const onFrame = (): void => {
+      answer();
+      if (this.#test === test) onGreeted?.();
+    };
+    const test = { channel: this.#dial({ onFrame, onClosed: answer }), sinceMs, answered: false };
     this.#test = test;
   }
 }

@@ -7,10 +7,11 @@ import { sameBytes } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { CLIENT_TICK_MS } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { aborted } from "../base/cancelling.ts";
 import { afterAwake } from "../base/clock.ts";
-import type { Clock, Scheduled, Transport } from "../base/ports.ts";
+import { msBetween, readMoment } from "../base/moment.ts";
+import type { Clock, Scheduled } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
 import {
   Connection,
@@ -33,6 +34,11 @@ const EXPIRED_TEXT =
   "this key is not authorized as a client: its rights have expired; " +
   "ask an administrator to renew them (kv client grant --expires), or the main client that added it (kv client add)";
 
+const MOVED_TEXT =
+  "if the members have changed, put a newer cluster.json.views next to cluster.json, or into the SDK's viewFile";
+
+/** After a pause this long, a gateway or a NAT may have dropped the idle connections without telling the client. */
+const FROZEN_MS = 10_000;
 const SUSPECT_MS = 10_000;
 /** Four heartbeat checks to detect a dead connection (heartbeat.ts), and two to reconnect. */
 const TICKS_TO_REPLACE = 6;
@@ -71,15 +77,18 @@ export interface ReplicasEvents extends ConnectionEvents {
   onTick?(stepMs: number, whyNoQuorum: string | null): void;
 }
 
+interface ReplicasOptions extends Pick<ConnectionOptions, "transport" | "clock" | "crypto" | "reachedAt" | "guess"> {
+  readonly view: View;
+  readonly credentials: Credentials;
+  readonly events: ReplicasEvents;
+}
+
 export class Replicas {
   readonly news = new QuorumNews();
   readonly #clock: Clock;
-  readonly #transport: Transport;
-  readonly #crypto: Crypto;
-  readonly #events: ReplicasEvents;
+  readonly #shared: Omit<ConnectionOptions, "place" | "member" | "cluster">;
+  readonly #onTick: ReplicasEvents["onTick"];
   readonly #waiters = new Set<() => void>();
-  readonly #reachedAt: (member: Member) => Member;
-  readonly #guess: ConnectionOptions["guess"];
   #view: View;
   #connections: readonly Connection[] = [];
   /** Connections to former members that are still closing. */
@@ -92,24 +101,11 @@ export class Replicas {
   #nextTick: Scheduled | null = null;
   #closed: Promise<unknown> | null = null;
 
-  constructor(options: {
-    view: View;
-    credentials: Credentials;
-    transport: Transport;
-    clock: Clock;
-    /** Overrides the view's address of a member. */
-    reachedAt?(member: Member): Member;
-    guess?: ConnectionOptions["guess"];
-    crypto: Crypto;
-    events: ReplicasEvents;
-  }) {
-    const { events, view, clock } = options;
-    this.#crypto = options.crypto;
-    this.#reachedAt = (member) => options.reachedAt?.(member) ?? member;
-    this.#guess = options.guess;
-    this.#clock = clock;
-    this.#transport = options.transport;
-    this.#events = {
+  constructor(options: ReplicasOptions) {
+    const { events, view, credentials, ...shared } = options;
+    this.#clock = options.clock;
+    this.#onTick = events.onTick;
+    const own: ConnectionEvents = {
       ...events,
       onReady: (at) => {
         if (this.#connections.some(({ fault }) => fault?.definite)) this.#askForAddresses();
@@ -126,8 +122,9 @@ export class Replicas {
         events.onFault(at);
       },
     };
+    this.#shared = { ...shared, events: own };
     this.#view = view;
-    this.#place(options.credentials);
+    this.#place(credentials);
   }
 
   get view(): View {
@@ -156,16 +153,18 @@ export class Replicas {
 
   #scheduleTick(): void {
     const stepMs = this.#tickMs;
+    const since = readMoment(this.#clock);
     this.#nextTick?.cancel();
     this.#nextTick = this.#clock.after(stepMs, () => {
       this.#scheduleTick();
       for (const connection of this.#connections) connection.look(stepMs);
+      if (msBetween(since, readMoment(this.#clock)) > FROZEN_MS) for (const each of this.#connections) each.thaw();
       // The missing members may have moved. Without a quorum no write is sent, so no reply would name the newer view.
       if (!this.quorumReady) for (const connection of this.#connections) connection.pollLinks();
       const serving = this.#connections.filter(({ serves }) => serves).length;
       const why = serving >= this.#view.quorum ? null : this.#whyNoQuorum;
       this.news.look(stepMs, why);
-      this.#events.onTick?.(stepMs, why);
+      this.#onTick?.(stepMs, why);
     });
   }
 
@@ -205,15 +204,7 @@ export class Replicas {
       const place = { position, view, credentials };
       const kept = known.find((connection) => sameMember(connection.member, member));
       kept?.move(place);
-      const shared = {
-        transport: this.#transport,
-        clock: this.#clock,
-        crypto: this.#crypto,
-        events: this.#events,
-        reachedAt: this.#reachedAt,
-        guess: this.#guess,
-      };
-      return kept ?? new Connection({ ...shared, place, member, cluster });
+      return kept ?? new Connection({ ...this.#shared, place, member, cluster });
     });
     this.#slowLinkBudget = null;
     this.#suspectUntil = members.map(() => 0);
@@ -251,6 +242,7 @@ export class Replicas {
   }
 
   get reach(): Reach {
+    const have = this.connections.filter(({ answers }) => answers).length;
     const missing = this.connections
       .filter((connection) => !connection.answers)
       .map(
@@ -258,11 +250,8 @@ export class Replicas {
           `replica ${id} (${hostPort(host, clientPort)}) ${fault?.message ?? "is connecting"}`,
       );
     if (this.connections.some(refuses)) missing.push("ask an administrator for rights: kv client grant");
-    return {
-      have: this.connections.filter(({ answers }) => answers).length,
-      need: this.#view.quorum,
-      missing: missing.length > 0 ? ` — ${missing.join("; ")}` : "",
-    };
+    else if (have === 0 && !this.connections.some(({ fault }) => fault === FOREIGN)) missing.push(MOVED_TEXT);
+    return { have, need: this.#view.quorum, missing: missing.length > 0 ? ` — ${missing.join("; ")}` : "" };
   }
 
   get states(): ReplicaState[] {
@@ -342,7 +331,7 @@ export class Replicas {
         if (error) reject(error);
         else resolve();
       };
-      const onAbort = () => end(new QuorateError("ABORTED", "aborted by the caller's signal", {}, signal?.reason));
+      const onAbort = () => end(aborted(signal));
       const check = () => {
         if (this.#closed) end(new QuorateError("CLOSED", "the connection was closed"));
         else if (this.readyCount >= need()) end();

@@ -4,6 +4,7 @@
  * 2. The client never returns to an older view.
  * 3. A replica that sends links without a valid proof is disconnected. Verification stops at the first wrong signature.
  * 4. A list of addresses changes only where members are reached. An older list never replaces a newer one.
+ * 5. Other programs may share the store, so nothing in it is replaced that is newer, or belongs to another cluster.
  */
 import { assert, isRejection } from "../../protocol/base/errors.ts";
 
@@ -14,9 +15,18 @@ import {
   encodeAddressFile,
   type KnownAddresses,
   newestValidList,
+  partsOfAddressFile,
   replaces,
+  replacesAddressFile,
 } from "../../protocol/membership/address-list.ts";
-import { decodeChain, encodeChain, followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
+import {
+  decodeChain,
+  encodeChain,
+  followLinks,
+  linksOfChain,
+  replacesChain,
+  ViewChain,
+} from "../../protocol/membership/view-chain.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 
 /**
@@ -25,7 +35,10 @@ import type { View } from "../../protocol/ordering/view.ts";
  * ignored.
  */
 export interface ViewStore {
-  /** Returns the bytes of the last `save`, or null if there are none. */
+  /**
+   * Returns the bytes of the last `save`, or null if there are none. It is also called before each `save`, and about
+   * once a second while the client has no quorum.
+   */
   load(): Uint8Array | null | Promise<Uint8Array | null>;
   /** Saves the views. An error is ignored, because the client can fetch lost views again. */
   save(bytes: Uint8Array): void | Promise<void>;
@@ -69,6 +82,7 @@ export class ViewFollower {
   #chain: ViewChain;
   #list: KnownAddresses["list"];
   #saved: Promise<void> = Promise.resolve();
+  #isRereading = false;
 
   constructor(options: {
     crypto: Crypto;
@@ -101,13 +115,16 @@ export class ViewFollower {
     return this.#saved;
   }
 
-  take({ fromView, links }: Links): LinksVerdict {
+  take({ fromView, links }: Pick<Links, "fromView" | "links">): LinksVerdict {
     if (fromView !== this.view.id || links.length === 0) return "nothing";
     const chain = followLinks(this.#crypto, this.#chain, links);
     if (isRejection(chain)) return "invalid";
     assert(chain.newest.id === fromView + links.length, "each adopted view follows the last one, by its link");
     this.#chain = chain;
-    this.#save();
+    this.#keep(async (store) => {
+      const stored = await loaded(() => store.load());
+      if (!stored || replacesChain(this.#crypto, chain, stored)) await store.save(encodeChain(chain));
+    });
     this.#onAdopted(chain.newest);
     return "advanced";
   }
@@ -117,14 +134,33 @@ export class ViewFollower {
     const list = newestValidList(this.#crypto, this.known, bytes);
     if (list === null || !replaces(list, this.#list)) return false;
     this.#list = list;
-    const file = encodeAddressFile(this.#chain, list);
-    this.#keep((store) => store.saveAddresses?.(file));
+    const chain = this.#chain;
+    this.#keep(async (store) => {
+      const stored = await loaded(() => store.loadAddresses?.());
+      if (stored && !replacesAddressFile(this.#crypto, chain, list, stored)) return;
+      await store.saveAddresses?.(encodeAddressFile(chain, list));
+    });
     return true;
   }
 
-  #save(): void {
-    const bytes = encodeChain(this.#chain);
-    this.#keep((store) => store.save(bytes));
+  /**
+   * Adopts what an operator or another program has stored meanwhile, and returns whether that has new addresses. It is
+   * trusted no more than a replica's answer: retired keys could sign a longer chain that forks from this one.
+   */
+  async reread(closing: AbortSignal): Promise<boolean> {
+    if (this.#isRereading) return false;
+    this.#isRereading = true;
+    const views = await loaded(() => this.#store?.load());
+    const file = await loaded(() => this.#store?.loadAddresses?.());
+    this.#isRereading = false;
+    if (closing.aborted) return false;
+    const parts = file && partsOfAddressFile(file);
+    const addresses = isRejection(parts) ? null : parts;
+    for (const bytes of [views, addresses?.links]) {
+      const links = bytes && linksOfChain(bytes);
+      if (Array.isArray(links)) this.take({ fromView: this.view.id, links: links.slice(this.view.id) });
+    }
+    return addresses !== null && this.takeAddresses(addresses.encoded);
   }
 
   #keep(save: (store: ViewStore) => void | Promise<void>): void {

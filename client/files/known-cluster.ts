@@ -11,7 +11,7 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
 import type { ViewStore } from "../connections/view-follower.ts";
 import { variableFiles } from "./variable-files.ts";
-import { addressesBeside, viewFile, viewsBeside } from "./view-file.ts";
+import { addressesBeside, viewFilesBeside, viewsBeside } from "./view-file.ts";
 
 export interface ClusterChoice {
   readonly path: string;
@@ -23,8 +23,8 @@ export function viewsOf(cluster: ClusterChoice): string {
 }
 
 export function viewStoreOf(cluster: ClusterChoice): ViewStore {
+  if (!variableFiles.has(cluster.path)) return viewFilesBeside(cluster.path);
   const [views, addresses] = [viewsOf(cluster), addressesBeside(cluster.path)];
-  if (!variableFiles.has(cluster.path)) return viewFile(views, addresses);
   // There is no directory, but the later steps of a command need the views that it has followed.
   return {
     load: () => variableFiles.get(views) ?? null,

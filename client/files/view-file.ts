@@ -2,8 +2,9 @@
  * A `ViewStore` in files, for Node only. Each save is atomic (write and rename), so several processes may share a file.
  */
 
-import { lstatSync, realpathSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, lstatSync, realpathSync, statSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
+import { resolve } from "node:path";
 import { readLimited } from "../../platform/read-limited.ts";
 import { replaceFile } from "../../platform/replace-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -15,8 +16,8 @@ import type { ViewStore } from "../connections/view-follower.ts";
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * Where `kv` keeps the views that it has verified. For a symbolic link, that is next to its target if more views are
- * known there, because otherwise retired keys would count again.
+ * Where `kv` and the SDK keep the views that they have verified. For a symbolic link, that is next to its target if
+ * more views are known there, because otherwise retired keys would count again.
  */
 export function viewsBeside(clusterPath: string): string {
   const own = `${clusterPath}${VIEWS_SUFFIX}`;
@@ -34,13 +35,19 @@ export function addressesBeside(clusterPath: string): string {
   return `${clusterPath}${ADDRESSES_SUFFIX}`;
 }
 
-export function viewFile(path: string, addresses?: string): ViewStore {
-  const views = { load: () => read(path), save: (bytes: Uint8Array) => replace(path, bytes) };
-  if (addresses === undefined) return views;
+export function viewFile(path: string): ViewStore {
+  return { load: () => read(path), save: (bytes) => replace(path, bytes) };
+}
+
+/** The files next to a cluster file. They are looked up on each use, because an operator may add them later. */
+export function viewFilesBeside(clusterPath: string, viewsPath?: string): ViewStore {
+  // The program may change its working directory.
+  const [cluster, views] = [resolve(clusterPath), viewsPath && resolve(viewsPath)];
   return {
-    ...views,
-    loadAddresses: () => read(addresses),
-    saveAddresses: (bytes) => replace(addresses, bytes),
+    load: () => read(views ?? viewsBeside(cluster)),
+    save: (bytes) => replace(views ?? viewsBeside(cluster), bytes),
+    loadAddresses: () => read(addressesBeside(cluster)),
+    saveAddresses: (bytes) => replace(addressesBeside(cluster), bytes),
   };
 }
 
@@ -62,5 +69,7 @@ async function read(path: string): Promise<Uint8Array | null> {
 }
 
 async function replace(path: string, bytes: Uint8Array): Promise<void> {
+  // What this process cannot read may be a longer chain.
+  if (existsSync(path)) accessSync(path, constants.R_OK);
   replaceFile(path, bytes, { flush: false, newMode: 0o644 });
 }

@@ -122,7 +122,11 @@ export class Session {
         onAddresses: (list) => {
           if (list && this.#views.takeAddresses(list)) this.#replicas.followAddresses();
         },
-        onTick: (stepMs, whyNoQuorum) => this.#watches.tick(stepMs, whyNoQuorum),
+        onTick: (stepMs, whyNoQuorum) => {
+          this.#watches.tick(stepMs, whyNoQuorum);
+          if (whyNoQuorum === null || store === null) return;
+          void this.#views.reread(this.closing).then((hasMoved) => hasMoved && this.#replicas.followAddresses());
+        },
         onFault: (position) => {
           this.#requests.disconnected(position);
           this.#watches.disconnected(position);

@@ -187,14 +187,19 @@ export function encodeAddressFile(chain: ViewChain, list: SignedAddressList): Ui
   return new Writer(4096).u32(FILE_MAGIC).bytes(encodeAddressList(list)).raw(encodeChain(chain)).finish();
 }
 
-/** Verifies all view links, and that the list is signed by administrators of the view that it names. */
-export function decodeAddressFile(crypto: Crypto, genesis: View, bytes: Uint8Array): KnownAddresses | Rejection {
-  const parts = decoded(() => {
+/** The encoded list and the encoded chain of an address file, unverified. */
+export function partsOfAddressFile(bytes: Uint8Array): { encoded: Uint8Array; links: Uint8Array } | Rejection {
+  return decoded(() => {
     if (bytes.length > ADDRESS_FILE_BYTES_MAX) throw new Malformed("ADDRESSES_SIZE");
     const reader = new Reader(bytes);
     if (reader.u32() !== FILE_MAGIC) throw new Malformed("ADDRESSES_MAGIC");
     return { encoded: reader.bytes(LINK_BYTES_MAX), links: reader.raw(reader.left) };
   });
+}
+
+/** Verifies all view links, and that the list is signed by administrators of the view that it names. */
+export function decodeAddressFile(crypto: Crypto, genesis: View, bytes: Uint8Array): KnownAddresses | Rejection {
+  const parts = partsOfAddressFile(bytes);
   if (isRejection(parts)) return parts;
   const chain = decodeChain(crypto, genesis, parts.links);
   const list = decodeAddressList(parts.encoded);
@@ -203,4 +208,14 @@ export function decodeAddressFile(crypto: Crypto, genesis: View, bytes: Uint8Arr
   const signers = chain.of(list.view);
   if (!signers || !isSignedList(crypto, chain, list, signers)) return reject("ignore", "ADDRESSES_SIGNATURES");
   return { chain, list };
+}
+
+/**
+ * Whether the list and its chain may replace a stored file. A whole file that does not verify stays, because it is
+ * another cluster's.
+ */
+export function replacesAddressFile(crypto: Crypto, chain: ViewChain, list: AddressList, stored: Uint8Array): boolean {
+  const known = decodeAddressFile(crypto, chain.genesis, stored);
+  if (isRejection(known)) return isRejection(partsOfAddressFile(stored));
+  return replaces(list, known.list) && known.chain.newest.id <= chain.newest.id;
 }

@@ -219,6 +219,18 @@ export function decodeChain(crypto: VerifyingCrypto, genesis: View, bytes: Uint8
   return isRejection(links) ? links : followLinks(crypto, ViewChain.of(genesis), links);
 }
 
+/** Whether `chain` may replace a stored one: a shorter or a damaged one, but not another cluster's. */
+export function replacesChain(crypto: VerifyingCrypto, chain: ViewChain, stored: Uint8Array): boolean {
+  const known = decodeChain(crypto, chain.genesis, stored);
+  if (!isRejection(known)) return known.newest.id < chain.newest.id;
+  const links = linksOfChain(stored);
+  const first = isRejection(links) || !links[0] ? null : decodeLink(links[0]);
+  if (first === null || isRejection(first)) return true;
+  const batch = decoded(() => decodeBatch(crypto, first.batch));
+  const from = isRejection(batch) ? undefined : reconfigurationOf(batch)?.expected;
+  return from === undefined || from === chain.genesis.digest;
+}
+
 function proven(crypto: VerifyingCrypto, chain: ViewChain, link: Link): ViewChain | null {
   const checks = verifyLink(crypto, chain.newest, link);
   if (!checks?.every((check) => isVerified(crypto, check))) return null;

@@ -55,6 +55,35 @@ test("a client with a saved list of new replica addresses connects to all replic
   }
 });
 
+test("a client that is cut off finds the replicas when the list of their new addresses is stored", async () => {
+  const clock = new FakeClock();
+  const cluster = new FakeCluster({ clock });
+  let file: Uint8Array | null = null;
+  const views: ViewStore = { load: () => null, save: () => undefined, loadAddresses: () => file };
+  const kv = await awaitResult(clock, opened(cluster, clock, { views }), 4_000);
+  move(cluster, [0, 1, 2, 3]);
+  for (const replica of cluster.replicas) cluster.disconnect(replica);
+  expect(await errorOf(clock, kv.put("a", "1"), 10_000)).toMatchObject({ code: "QUORUM_UNAVAILABLE" });
+  file = encodeAddressFile(ViewChain.of(cluster.world.genesis), listOf(cluster, [0, 1, 2, 3]));
+  expect(await awaitResult(clock, kv.put("a", "1"), 4_000)).toMatchObject({ version: 1n });
+});
+
+test.each([
+  ["replaces an older one", false, 1, 1],
+  ["keeps a newer one", false, 3, 0],
+  ["keeps another cluster's", true, 1, 0],
+])("a client that saves its list of addresses %s", async (_, isForeign, number, expected) => {
+  const cluster = new FakeCluster({ clock: new FakeClock() });
+  const other = isForeign ? new FakeCluster({ clock: new FakeClock() }) : cluster;
+  const file = encodeAddressFile(ViewChain.of(other.world.genesis), listOf(other, [0], number));
+  let saves = 0;
+  const store = { load: () => null, save() {}, loadAddresses: () => file, saveAddresses: () => void saves++ };
+  const follower = new ViewFollower({ crypto, chain: ViewChain.of(cluster.world.genesis), store, onAdopted() {} });
+  expect(follower.takeAddresses(encodeAddressList(listOf(cluster, [0], 2)))).toBe(true);
+  await follower.saved;
+  expect(saves).toBe(expected);
+});
+
 /** Another cluster answers immediately at the original addresses of `taken`. The real members answer after 500 ms. */
 function withForeign(cluster: FakeCluster, clock: FakeClock, taken: readonly number[]): Transport {
   const foreign = new FakeCluster({ clock });

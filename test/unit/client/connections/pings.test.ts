@@ -7,7 +7,12 @@
 import { describe, expect, test } from "vitest";
 import type { Channel, ChannelEvents, Transport } from "../../../../client/base/ports.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
-import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX, LINK_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import {
+  CLIENT_SILENCE_MS_MAX,
+  CLIENT_TICK_MS,
+  IDLE_CONNECTION_MS_MAX,
+  LINK_BYTES_MAX,
+} from "../../../../protocol/base/limits.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { encodeLinks, encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
 import { encodeGrant, encodeRequestState } from "../../../../protocol/gateway/large-requests.ts";
@@ -138,6 +143,23 @@ describe("a client connection that silently drops all traffic", () => {
       await clock.advance(5_000);
       expect(line.logins).toBe(2);
     }
+  });
+
+  test.each(KINDS)("is replaced at once after the client's process was frozen, %s", async (_, kind) => {
+    const { clock, line, wire } = await onLine(kind);
+    wire.up.dead = wire.down.dead = true;
+    clock.now += 400_000;
+    await clock.advance(10 * STEP_MS);
+    expect(line.logins).toBe(2);
+  });
+
+  test("is replaced after the next check if the monotonic clock has missed the freeze", async () => {
+    const { clock, line, wire } = await onLine();
+    wire.up.dead = wire.down.dead = true;
+    const wallMs = clock.wallMs.bind(clock);
+    clock.wallMs = () => wallMs() + 400_000;
+    await clock.advance(CLIENT_TICK_MS + 10 * STEP_MS);
+    expect(line.logins).toBe(2);
   });
 
   test("is replaced within 8 s if a large request was sent on it", async () => {

@@ -4,17 +4,18 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
+import { endsOf, newIdentity } from "../../../../client/connect.ts";
 import type { ViewStore } from "../../../../client/connections/view-follower.ts";
 import { viewFile } from "../../../../client/files/view-file.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LINKS_PER_ANSWER_MAX } from "../../../../protocol/base/limits.ts";
 import { encodeLinks } from "../../../../protocol/gateway/capabilities.ts";
 import type { Change } from "../../../../protocol/membership/reconfiguration.ts";
-import { encodeLink } from "../../../../protocol/membership/view-chain.ts";
+import { encodeChain, encodeLink, followLinks, ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";
 import { addressOf } from "../../protocol/view-fixture.ts";
-import { FakeClock, FakeCluster, type FakeReplica } from "../fake-replicas.ts";
-import { awaitResult, connected, opened } from "../fixture.ts";
+import { crypto, FakeClock, FakeCluster, type FakeReplica } from "../fake-replicas.ts";
+import { awaitResult, connected, errorOf, opened } from "../fixture.ts";
 
 const replaceFirst =
   (cluster: FakeCluster) =>
@@ -498,6 +499,76 @@ describe("a client whose replicas lie about membership (view) changes", () => {
   });
 });
 
+describe("a store of views that other programs write too", () => {
+  /** A chain of changes of f that the first members have signed, whatever the cluster has decided. */
+  function signedChain({ world }: FakeCluster, fs: readonly number[]): Uint8Array {
+    let chain = ViewChain.of(world.genesis);
+    for (const f of fs) {
+      const { link } = world.step(chain.newest, setF(f), 1_000 * (chain.newest.id + 1));
+      chain = chain.extended(crypto, link) as ViewChain;
+    }
+    return encodeChain(chain);
+  }
+  function chainOf({ world, links }: FakeCluster): Uint8Array {
+    return encodeChain(followLinks(crypto, ViewChain.of(world.genesis), links.map(encodeLink)) as ViewChain);
+  }
+  const cutOff = (cluster: FakeCluster): void => {
+    for (const id of [0, 1, 2, 3]) cluster.disconnect(Object.assign(cluster.replica(id), { down: true }));
+  };
+
+  test.each([
+    ["keeps a longer chain", (own: FakeCluster) => signedChain(own, [0, 1, 0]), false],
+    ["keeps another cluster's", () => signedChain(new FakeCluster({ clock: new FakeClock() }), [0]), false],
+    ["replaces a shorter one", (own: FakeCluster) => signedChain(own, [0]), true],
+    ["replaces a damaged one", (own: FakeCluster) => signedChain(own, [0, 1, 0]).fill(0, 500), true],
+  ])("%s", async (_, stored, isReplaced) => {
+    const views = new MemoryViewStore();
+    const { clock, cluster, kv } = await connected({ views });
+    const before = stored(cluster);
+    views.bytes = before;
+    for (const f of [0, 1]) cluster.reconfigure(setF(f));
+    await awaitResult(clock, kv.put("a", "1"), 10_000);
+    expect([kv.view.id, views.bytes]).toEqual([2, isReplaced ? chainOf(cluster) : before]);
+  });
+
+  test("leads a client that reaches nobody to the new members, as its error says", async () => {
+    const views = new MemoryViewStore();
+    const { clock, cluster, kv } = await connected({ views });
+    replaceAllMembers(cluster);
+    cutOff(cluster);
+    const error = await errorOf(clock, kv.put("a", "1"), 10_000);
+    expect(error).toMatchObject({ code: "QUORUM_UNAVAILABLE", message: expect.stringContaining("cluster.json.views") });
+    views.bytes = chainOf(cluster);
+    expect(await awaitResult(clock, kv.put("a", "1"), 5_000)).toMatchObject({ version: 1n });
+    expect(kv.view.id).toBe(4);
+  });
+
+  test("cannot lead a client onto a longer chain that forks from its own", async () => {
+    const views = new MemoryViewStore();
+    const { clock, cluster, kv } = await connected({ views });
+    const { digest } = cluster.reconfigure((view) => cluster.world.adding(view, 4));
+    await awaitResult(clock, kv.put("a", "1"), 10_000);
+    cutOff(cluster);
+    views.bytes = signedChain(cluster, [0, 1, 0]);
+    await clock.advance(5_000);
+    expect(kv.view.digest).toBe(digest);
+  });
+
+  test("opens no connection if the client is closed while it is read", async () => {
+    const views: ViewStore = { load: () => null, save: () => undefined };
+    const { clock, cluster, kv } = await connected({ views });
+    replaceAllMembers(cluster);
+    cutOff(cluster);
+    const reading = Promise.withResolvers<Uint8Array>();
+    views.load = () => reading.promise;
+    await clock.advance(2_000);
+    await awaitResult(clock, kv.close());
+    reading.resolve(chainOf(cluster));
+    await clock.settle();
+    expect([kv.view.id, cluster.openChannels]).toEqual([0, 0]);
+  });
+});
+
 describe("the client's cache file of membership views", () => {
   const directories: string[] = [];
   afterEach(() => {
@@ -519,6 +590,17 @@ describe("the client's cache file of membership views", () => {
     expect(Buffer.from((await store.load()) as Uint8Array).toString()).toBe("another");
     expect(readdirSync(join(path, "..")).length).toBe(1);
     expect(readFileSync(path, "utf8")).toBe("another");
+  });
+
+  test("is by default the one next to the cluster file", async () => {
+    const path = freshFile();
+    const cluster = new FakeCluster({ clock: new FakeClock() });
+    const clusterPath = path.replace(/\.views$/, "");
+    writeFileSync(clusterPath, JSON.stringify(cluster.file));
+    const { views } = await endsOf({ cluster: clusterPath, identity: newIdentity() });
+    await views?.save(utf8("views"));
+    await views?.saveAddresses?.(utf8("list"));
+    expect([readFileSync(path, "utf8"), readFileSync(`${clusterPath}.addresses`, "utf8")]).toEqual(["views", "list"]);
   });
 
   test("is ignored and overwritten if it is invalid, and rejects a save to an unusable path", async () => {
