@@ -5,7 +5,7 @@ import type { CallOptions } from "../client/base/kv-types.ts";
 import { CALL, checkOptions } from "../client/base/options.ts";
 import { ownCopy } from "../client/base/own-copy.ts";
 import { utf8 } from "../protocol/base/bytes.ts";
-import { withOptionalJson } from "../protocol/base/json-form.ts";
+import { withJson } from "../protocol/base/json-form.ts";
 import type { View } from "../protocol/ordering/view.ts";
 import { isOpen, remaining } from "./ballots/progress.ts";
 import { proposalFileOf, proposalFileText } from "./ballots/proposal-file.ts";
@@ -169,7 +169,7 @@ export class Governance implements AsyncDisposable {
     checkOptions("names", options, CALL);
     return this.route.call(options, async (wait) => {
       const names = new Map(await this.route.parts.reads.names(wait));
-      return withOptionalJson(names, () => Object.fromEntries(names));
+      return withJson(names, () => Object.fromEntries(names));
     });
   }
 

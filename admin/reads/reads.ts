@@ -10,6 +10,7 @@ import type { CallOptions } from "../../client/base/kv-types.ts";
 import type { Session } from "../../client/session/session.ts";
 import { bytesOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   PRESENT_READ,
@@ -104,7 +105,7 @@ export class GovernanceReads {
 
   async clients(options: CallOptions = {}): Promise<ClientList> {
     const { state: _, ...list } = await this.access(options);
-    return list;
+    return asResult(list);
   }
 
   access(options: CallOptions = {}, names?: ReadonlyMap<string, string>): Promise<Access> {

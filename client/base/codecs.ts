@@ -2,7 +2,8 @@
 
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { findDropped, findLoss, hasRoundedInteger, hasRoundedNumber } from "./json-loss.ts";
+import { findDropped, findLoss } from "./json-loss.ts";
+import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
 import { checkOptions } from "./options.ts";
 import { sameValue } from "./same-value.ts";
 
@@ -89,6 +90,9 @@ export const bytes: Codec<Uint8Array> = {
  * `transact` if the stored value has a field that the schema drops. Without a schema, nothing checks that values have
  * type `T`.
  *
+ * A bigint is written as an integer, and an integer that a number cannot hold is read as a bigint. `update` and
+ * `transact` keep the digits of every number that they leave unchanged.
+ *
  * @example
  * ```ts
  * const users = kv.withCodec(json<{ name: string }>());
@@ -117,72 +121,77 @@ export function json<T>(
     }
     return result.value;
   };
-  const codec: Codec<T> = {
-    name: "json",
-    encode(value) {
-      const kept = checked(value, "INVALID_ARGUMENT");
-      const text = jsonOf(kept);
-      if (schema && options?.checkRoundTrip !== false) {
-        const read = jsonOf(readBack(() => checked(JSON.parse(text), "DECODE_FAILED")));
-        // The second transform may also undo the first.
-        if (!sameJson(read, text) && !sameJson(read, JSON.stringify(value) ?? "null")) throw changesAgain("schema");
-        const dropped = findDropped(value, kept);
-        if (dropped) {
-          const todo = "remove it, let the schema keep it, or set checkRoundTrip to false";
-          throw new QuorateError("INVALID_ARGUMENT", `the schema would drop ${placeOf(dropped)}; ${todo}`);
-        }
-      }
-      return utf8Bytes(text);
-    },
-    decode(raw) {
-      const text = textOf(raw);
-      let value: unknown;
-      try {
-        if (text === null) throw new SyntaxError("not UTF-8");
-        value = JSON.parse(text);
-      } catch (cause) {
-        throw new QuorateError("DECODE_FAILED", "the value is not JSON; read it with kv.withCodec(bytes)", {}, cause);
-      }
-      if (hasRoundedInteger(text))
-        throw new QuorateError(
-          "DECODE_FAILED",
-          "the value has an integer that JavaScript would round; read it as text",
-        );
-      return checked(value, "DECODE_FAILED");
-    },
+  const isStrict = options?.checkRoundTrip !== false;
+  const read = (text: string): T => {
+    const exact = parsed(text, schema !== undefined);
+    try {
+      return checked(exact, "DECODE_FAILED");
+    } catch {
+      // The schema may expect a large number, and not a bigint.
+      return checked(parsed(text), "DECODE_FAILED");
+    }
   };
+  const encode = (value: T, stored?: string): Uint8Array => {
+    const kept = checked(value, "INVALID_ARGUMENT");
+    const text = jsonOf(kept, stored);
+    if (schema && isStrict) {
+      const back = readBack(() => read(text));
+      const again = jsonOf(back, stored);
+      // The second transform may also undo the first.
+      if (!sameJson(again, text) && !sameJson(again, stringifyJson(value) ?? "null")) throw changesAgain("schema");
+      const dropped = findDropped(value, kept);
+      if (dropped) {
+        const todo = "remove it, let the schema keep it, or set checkRoundTrip to false";
+        throw new QuorateError("INVALID_ARGUMENT", `the schema would drop ${placeOf(dropped)}; ${todo}`);
+      }
+    }
+    return utf8Bytes(text);
+  };
+  // Bytes that are not UTF-8 fail like empty text.
+  const codec: Codec<T> = { name: "json", encode: (value) => encode(value), decode: (raw) => read(textOf(raw) ?? "") };
   builtIn.add(codec);
-  if (options?.checkRoundTrip !== false) {
+  rewriting.set(codec, () => {
+    let stored: string | undefined;
     const decode = (raw: Uint8Array): T => {
-      const kept = codec.decode(raw);
       const text = textOf(raw) ?? "";
-      if (hasRoundedNumber(text))
-        throw new QuorateError("DECODE_FAILED", "rewriting the key would round a number; update it as text");
-      const dropped = schema && findDropped(JSON.parse(text), kept);
+      const kept = read(text);
+      stored = text;
+      const dropped = schema && isStrict && findDropped(JSON.parse(text), kept);
       if (!dropped) return kept;
       const todo = "let the schema keep unknown fields, or set checkRoundTrip to false";
       throw new QuorateError("DECODE_FAILED", `rewriting the key would drop ${placeOf(dropped)}; ${todo}`);
     };
-    const strict = { ...codec, decode };
-    builtIn.add(strict);
-    rewriting.set(codec, strict);
-  }
+    const once: Codec<T> = { name: "json", checkRoundTrip: isStrict, encode: (value) => encode(value, stored), decode };
+    builtIn.add(once);
+    return once;
+  });
   return codec;
 }
 
-const rewriting = new WeakMap<object, Codec<unknown>>();
+const rewriting = new WeakMap<object, () => Codec<unknown>>();
 
 /**
- * The codec for a read-modify-write. It refuses a value with fields that its schema hides, such as a newer program's.
+ * The codec for one read-modify-write. It keeps the digits of the value that it has read, and refuses one with fields
+ * that its schema hides, such as a newer program's.
  */
 export function forRewriting<T>(codec: Codec<T>): Codec<T> {
-  return (rewriting.get(codec) as Codec<T> | undefined) ?? codec;
+  return (rewriting.get(codec)?.() as Codec<T> | undefined) ?? codec;
 }
 
-function jsonOf(value: unknown): string {
+function parsed(text: string, alwaysBigint = false): unknown {
+  try {
+    return parseJson(text, alwaysBigint);
+  } catch (cause) {
+    throw new QuorateError("DECODE_FAILED", "the value is not JSON; read it with kv.withCodec(bytes)", {}, cause);
+  }
+}
+
+function jsonOf(given: unknown, stored?: string): string {
+  let value: unknown;
   let text: string | undefined;
   try {
-    text = JSON.stringify(value);
+    value = stored === undefined ? given : withStoredDigits(given, stored);
+    text = stringifyJson(value);
   } catch (cause) {
     throw new QuorateError("INVALID_ARGUMENT", `the value cannot be serialized as JSON: ${reasonOf(cause)}`, {}, cause);
   }
@@ -202,7 +211,7 @@ function placeOf(path: unknown): string {
 }
 
 function sameJson(a: string, b: string): boolean {
-  return a === b || sameValue(JSON.parse(a), JSON.parse(b));
+  return a === b || sameValue(parseJson(a), parseJson(b));
 }
 
 const builtIn = new WeakSet<object>([utf8, bytes]);

@@ -7,9 +7,10 @@ export interface Loss {
   readonly what: string;
 }
 
-/** Call it only for a value that `JSON.stringify` has accepted, which has no cycle. An undefined field is no loss. */
+/** Call it only for a value that `stringifyJson` has accepted, which has no cycle. An undefined field is no loss. */
 export function findLoss(given: unknown): Loss | null {
-  if (typeof given === "string" || typeof given === "boolean" || given === null) return null;
+  if (typeof given === "string" || typeof given === "boolean" || typeof given === "bigint" || given === null)
+    return null;
   if (typeof given === "number") return Number.isFinite(given) ? null : { path: [], what: `${given}` };
   // A Buffer has a JSON form, but is read back as an object.
   if (ArrayBuffer.isView(given)) return { path: [], what: kindOf(given) };
@@ -45,37 +46,6 @@ export function findDropped(given: unknown, kept: unknown): PropertyKey[] | null
     if (path) return [name, ...path];
   }
   return null;
-}
-
-/** True if the JSON text has an integer that `JSON.parse` rounds, such as an id of 64 bits. */
-export function hasRoundedInteger(text: string): boolean {
-  return (
-    /(?<![\d.])(?:\d{17}|9\d{15})/.test(text) &&
-    numbersIn(text).some((token) => /^-?\d{16,}$/.test(token) && isRounded(token))
-  );
-}
-
-/** Also for a decimal number, which is usually read as an approximation, but must not be written back as one. */
-export function hasRoundedNumber(text: string): boolean {
-  return /[\d.]{16}|[eE][+-]?\d{3}/.test(text) && numbersIn(text).some(isRounded);
-}
-
-function numbersIn(text: string): string[] {
-  // Without its escapes, a string is a simple pattern that needs no backtracking.
-  return (text.replace(/\\./g, "").match(/"[^"]*"|-?\d[\d.eE+-]*/g) ?? []).filter((token) => !token.startsWith('"'));
-}
-
-/** Other languages print a double with more digits than JavaScript, which is no loss. */
-function isRounded(token: string): boolean {
-  const [number, digits] = [Number(token), digitsOf(token)];
-  if (digits === digitsOf(`${number}`)) return false;
-  if (/^-?\d+$/.test(token)) return !Number.isFinite(number) || `${BigInt(number)}` !== token;
-  return digits.length > 100 || digits !== digitsOf(number.toPrecision(digits.length));
-}
-
-/** The significant digits of a number. */
-function digitsOf(token: string): string {
-  return /[1-9](?:\d*[1-9])?/.exec(token.replace(/[eE].*|\./g, ""))?.[0] ?? "";
 }
 
 /** Also for an object of another realm. */

@@ -1,7 +1,7 @@
 /** Converts the results of the key-value service to values and errors for callers. */
 
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult, JsonForm } from "../../protocol/base/json-form.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { EARLIER_LIMITS } from "../../protocol/base/limits.ts";
 import { encodeResult, NO_COMMAND } from "../../protocol/store/commands.ts";
@@ -100,23 +100,23 @@ export function expected<T extends StoreResult["type"]>(type: T): (result: Store
 export function writtenOf(result: StoreResult): Written {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "written") throw refusal(result);
-  const { modRevision, createRevision, version } = result;
-  return withOptionalJson({
-    revision: BigInt(modRevision),
-    createRevision: BigInt(createRevision),
-    version: BigInt(version),
-  });
+  // Not `asResult`, whose copy would cost a batched put 1% more.
+  const written = new JsonForm() as JsonForm & Record<keyof Written, bigint>;
+  written.revision = BigInt(result.modRevision);
+  written.createRevision = BigInt(result.createRevision);
+  written.version = BigInt(result.version);
+  return written;
 }
 
 export function deletedOf(result: StoreResult): Deleted {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "deleted" && result.type !== "absent") throw refusal(result);
-  return withOptionalJson({ deleted: result.type === "deleted", revision: BigInt(result.revision) });
+  return asResult({ deleted: result.type === "deleted", revision: BigInt(result.revision) });
 }
 
 export function casResultOf(result: StoreResult): Swap {
   if (result.type !== "written" && result.type !== "conflict") throw refusal(result);
-  return withOptionalJson({ swapped: result.type === "written", revision: BigInt(result.modRevision) });
+  return asResult({ swapped: result.type === "written", revision: BigInt(result.modRevision) });
 }
 
 /** The encoded prefix of the refusal for a result that did not fit in the reply. */

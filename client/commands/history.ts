@@ -1,7 +1,7 @@
 /** Reads a key, its history, several keys at one revision, the limits of the history, and the level. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
@@ -136,5 +136,5 @@ export function oldestOf(result: StoreResult): bigint {
 
 export function historyStateOf(result: StoreResult): HistoryState {
   const { revision, oldest, seconds, changes, bytes } = requireResult("history", result);
-  return withOptionalJson({ revision: BigInt(revision), oldest: BigInt(oldest), seconds, changes, bytes });
+  return asResult({ revision: BigInt(revision), oldest: BigInt(oldest), seconds, changes, bytes });
 }

@@ -2,7 +2,7 @@
 
 import { textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { textOfKey } from "../base/arguments.ts";
 import type { EntryOptions, InvalidEntry, InvalidOptions } from "../base/kv-types.ts";
 import { quoted } from "../base/text.ts";
@@ -65,7 +65,7 @@ function invalidEntry(stored: Undecoded, thrown: unknown, advises: boolean): Inv
     detail,
     isOwn ? thrown.cause : thrown,
   );
-  return withOptionalJson({ ...detail, valueBytes: value && new Uint8Array(value), error });
+  return asResult({ ...detail, valueBytes: value && new Uint8Array(value), error });
 }
 
 /** Adds the writer to the message and the detail of an error from `sifted`. */

@@ -5,7 +5,7 @@
 
 import { bytesOf, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { DELIMITER_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import { folderOf } from "../../protocol/store/key-ranges.ts";
 import { boundOf, countOf, textOfKey } from "../base/arguments.ts";
@@ -50,7 +50,8 @@ export async function* listChildren<T>(
       else folders.push(folderChild(folder));
     }
     const { entries } = await decode({ ...page, entries: keys });
-    const children = [...folders, ...entries.map(childOf)].map((child) => [latin1(child.keyBytes), child] as const);
+    const found = entries.map((entry) => Object.assign(entry, { type: "key" as const }));
+    const children = [...folders, ...found].map((child) => [latin1(child.keyBytes), child] as const);
     for (const [, child] of children.sort(([a], [b]) => (a < b ? -1 : 1)).slice(0, left)) yield child;
     left -= children.length;
     if (page.continuation === null) return;
@@ -68,12 +69,5 @@ export async function* listChildren<T>(
 
 function folderChild(prefix: string): Child<never> {
   const keyBytes = new Uint8Array(bytesOf(prefix));
-  const type = "folder";
-  return withJson({ type, key: textOfKey(keyBytes), keyBytes });
-}
-
-function childOf<E extends KeyEntry>(entry: E): Child<E> {
-  const type = "key" as const;
-  const toJSON = (entry as E & { toJSON(): object }).toJSON.bind(entry);
-  return withJson(Object.assign(entry, { type }), () => ({ type, ...toJSON() }));
+  return asResult({ type: "folder", key: textOfKey(keyBytes), keyBytes });
 }

@@ -4,7 +4,7 @@
  */
 
 import { hex } from "../../protocol/base/bytes.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { ResultOf } from "../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
@@ -58,7 +58,7 @@ export function decodedPage<T>(scope: Scope<T>, options: Decoding, page: Page<Wi
     const entry = entryOf(scope, wire, options);
     if (entry) entries.push(entry);
   }
-  return withOptionalJson({ ...page, entries });
+  return asResult({ ...page, entries });
 }
 
 function afterLast(scope: Scope<unknown>, { more, entries }: ResultOf<"page">): string | null {
@@ -209,7 +209,7 @@ export async function deletePrefix(
     const command = () => ({ ...deleteRangeCommand(scope, { prefix: boundOf(prefix) }), ...rest });
     const result = await commands.write(options, command, deletedRangeOf);
     deleted += result.deleted;
-    if (result.next === null) return withOptionalJson({ deleted, revision: BigInt(result.revision) });
+    if (result.next === null) return asResult({ deleted, revision: BigInt(result.revision) });
     onProgress?.(deleted);
     rest = { from: result.next };
   }

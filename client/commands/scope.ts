@@ -10,13 +10,7 @@ import { boundOf, checkExpiry, conditionOf, keyOf, leaseIdOf, textOfKey, valueBy
 import { type Codec, storedBytes } from "../base/codecs.ts";
 import type { Bounds, Entry, Key, KeyEntry, PutOptions } from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
-import { StoredEntry, StoredKey } from "./entries.ts";
-
-interface WireRevisions {
-  readonly createRevision: number;
-  readonly modRevision: number;
-  readonly version: number;
-}
+import { StoredEntry, StoredKey, type WireRevisions } from "./entries.ts";
 
 export interface WireEntry extends WireRevisions {
   readonly key: Uint8Array;
@@ -113,12 +107,12 @@ export class Scope<T> {
     const keyBytes = this.seen(entry.key);
     const key = textOfKey(keyBytes);
     if (entry.value === null) throw unexpected("an entry without its value");
-    return new StoredEntry(key, keyBytes, this.decode(key, entry.value), revisions(entry));
+    return new StoredEntry(key, keyBytes, this.decode(key, entry.value), entry);
   }
 
   keyEntry(entry: WireEntry): KeyEntry {
     const keyBytes = this.seen(entry.key);
-    return new StoredKey(textOfKey(keyBytes), keyBytes, revisions(entry));
+    return new StoredKey(textOfKey(keyBytes), keyBytes, entry);
   }
 
   /** Validates `ttl` and `keepTtl`, which the caller applies. */
@@ -141,9 +135,5 @@ export function foundOf<T>(scope: Scope<T>, key: Key, sent: Uint8Array, result: 
   const text = typeof key === "string";
   const keyBytes = text && scope.prefix.length === 0 ? sent : scope.seen(sent);
   const name = text ? key : textOfKey(keyBytes);
-  return new StoredEntry(name, keyBytes, scope.decode(name, result.value), revisions(result));
-}
-
-function revisions({ createRevision, modRevision, version }: WireRevisions): Omit<KeyEntry, "key" | "keyBytes"> {
-  return { createRevision: BigInt(createRevision), modRevision: BigInt(modRevision), version: BigInt(version) };
+  return new StoredEntry(name, keyBytes, scope.decode(name, result.value), result);
 }

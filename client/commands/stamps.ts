@@ -5,7 +5,7 @@
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { isName } from "../../protocol/governance/names.ts";
 import { NO_STAMP, stampIn, type WireStamp } from "../../protocol/store/stamp.ts";
 import {
@@ -82,7 +82,7 @@ export function withStamp<T extends object>(made: T, wire: object, { stamps }: S
 
 export function nowOf(result: StoreResult): Now {
   if (result.type !== "now") throw refusal(result);
-  return withOptionalJson({ revision: BigInt(result.revision), timeMs: result.timeMs });
+  return asResult({ revision: BigInt(result.revision), timeMs: result.timeMs });
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { conditionOf } from "../base/arguments.ts";
@@ -152,7 +152,7 @@ export async function* watchRevisions<T, O extends WatchOptions>(
   const group = () => {
     const own = { revision, changes };
     changes = [];
-    return withJson(own) as unknown as RevisionChanges<T, O>;
+    return asResult(own) as unknown as RevisionChanges<T, O>;
   };
   for await (const told of watch(commands, scope, options, { endsRevisions: true, begun })) {
     const change = told as Change<T> | Progress;
@@ -255,7 +255,7 @@ async function entryBefore(
 
 function progressAt(upTo: number): object {
   const type = "progress";
-  return withJson({ type, revision: BigInt(upTo) });
+  return asResult({ type, revision: BigInt(upTo) });
 }
 
 /** `entry` is the previous entry: null if there was none, undefined if not requested. */

@@ -636,7 +636,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
     const outcome = await this.service.outcome(requestId, options);
     if (outcome.type !== "replied") return outcome;
     const result = decoded(() => decodeStoreResult(outcome.bytes));
-    return { ...outcome, result: isRejection(result) ? null : result };
+    return Object.assign(outcome, { result: isRejection(result) ? null : result });
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { bytesOf, concat, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { ADDED_GRANT_BYTES_MAX, KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { consentBytes } from "../../protocol/governance/added-clients.ts";
@@ -43,7 +44,7 @@ export abstract class PartyCalls {
     const read = commands.repeat(options, () => ({ type: "whoami" }) as const, decode);
     const { signal, timeoutMs } = options;
     return Promise.all([read, this.#readHeirs({ signal, timeoutMs, consistency: "linearizable", ordered: true })]).then(
-      ([me, heirs]) => ({ ...me, usage: withInherited(me.usage, heirs) }),
+      ([me, heirs]) => asResult({ ...me, usage: withInherited(me.usage, heirs) }),
     );
   }
 
@@ -58,10 +59,8 @@ export abstract class PartyCalls {
   async rules(options: ReadOptions = {}): Promise<RuleList> {
     checkCall("rules", options);
     const read = this.#parts.commands.read(options, () => ({ type: "rules" }) as const, ruleListOf);
-    return Promise.all([read, this.#readHeirs(options)]).then(([list, heirs]) => ({
-      ...list,
-      usage: list.usage.map((usage) => withInherited(usage, heirs)),
-    }));
+    const [list, heirs] = await Promise.all([read, this.#readHeirs(options)]);
+    return asResult({ ...list, usage: list.usage.map((usage) => withInherited(usage, heirs)) });
   }
 
   /**

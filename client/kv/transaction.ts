@@ -5,7 +5,7 @@
 
 import { EMPTY, isBytes, sameBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
 import { isRead, type StoreOperation } from "../../protocol/store/operations.ts";
 import {
@@ -290,7 +290,7 @@ function resultOf<T>(scope: Scope<T>, txn: NestedTxn<T>, result: StoreResult): u
     if (isRejection(read)) throw unexpected(`an unreadable result in a transaction (${read.code})`);
     return operationResult(scope, operation, read);
   });
-  return withOptionalJson({ succeeded, revision: BigInt(revision), results });
+  return asResult({ succeeded, revision: BigInt(revision), results });
 }
 
 function operationResult<T>(scope: Scope<T>, operation: Operation<T>, result: StoreResult): unknown {
@@ -314,7 +314,7 @@ function operationResult<T>(scope: Scope<T>, operation: Operation<T>, result: St
     }
     case "deleteRange": {
       const { deleted, revision } = deletedRangeOf(result);
-      return withOptionalJson({ deleted, revision: BigInt(revision) });
+      return asResult({ deleted, revision: BigInt(revision) });
     }
     case "txn":
       return resultOf(scope, operation, result);

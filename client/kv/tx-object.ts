@@ -2,6 +2,7 @@
 
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { invalidArgument } from "../../protocol/base/errors.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { textOfKey } from "../base/arguments.ts";
 import { forRewriting } from "../base/codecs.ts";
@@ -120,10 +121,16 @@ export async function runAttempt<R>(
     put(namespace, key, value, options = {}) {
       checkCall("tx.put", options);
       const scope = requireScope(namespace);
-      const strict = forRewriting(scope.codec);
-      const stored = strict !== scope.codec && storedValues.get(latin1(scope.key(key)));
-      if (stored) scope.withCodec(strict).decode(textOfKey(scope.seen(scope.key(key))), stored);
-      writes.put(scope, key, value, options);
+      const stored = storedValues.get(latin1(scope.key(key)));
+      const rewriting = forRewriting(scope.codec);
+      try {
+        if (stored && rewriting !== scope.codec)
+          scope.withCodec(rewriting).decode(textOfKey(scope.seen(scope.key(key))), stored);
+      } catch (error) {
+        // Without that check, a put may replace a value that only another codec could read.
+        if (rewriting.checkRoundTrip) throw error;
+      }
+      writes.put(scope.withCodec(rewriting), key, value, options);
     },
     delete(namespace, key, surplus?: unknown) {
       checkSurplus("tx.delete", surplus, "pass conditions to transact()");
@@ -149,7 +156,7 @@ function decoded<T>(scope: Scope<T>, name: string, stored: Uint8Array): Transact
   const keyBytes = scope.seen(bytesOf(name));
   const key = textOfKey(keyBytes);
   // A copy, because a codec may decode in place.
-  return { key, keyBytes, value: scope.decode(key, new Uint8Array(stored)) };
+  return asResult({ key, keyBytes, value: scope.decode(key, new Uint8Array(stored)) });
 }
 
 function notAwaited(call: string): Error {

@@ -1,6 +1,6 @@
 /** `Kv.cas`, and `Kv.update`: optimistic read-modify-write. */
 
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { checkExpiry, isPermanent, numberOf } from "../base/arguments.ts";
 import type { CallOptions, CasOptions, Entry, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
 import { casResultOf } from "../base/results.ts";
@@ -54,6 +54,6 @@ export async function update<T>(
     const expect = entry?.modRevision ?? "absent";
     const how = keepsByDefault ? { keepTtl: true } : expiry;
     const { swapped, revision } = await budget.waitForWrite(kv.cas(key, { expect, value, ...call, ...how }));
-    return swapped ? withOptionalJson({ value, revision }) : null;
+    return swapped ? asResult({ value, revision }) : null;
   });
 }

@@ -2,7 +2,7 @@
 
 import { fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { isCounted } from "../../protocol/store/lease-ids.ts";
 import { leaseIdOf, secondsOf } from "../base/arguments.ts";
@@ -85,7 +85,7 @@ export class Leases {
         : ({ type: "revokeLeaseOf", id: leaseIdOf(lease), owner: ownerOf(owner) } as const);
     return this.#commands.write(options, command, (result) => {
       if (result.type !== "leaseRevoked") throw refusal(result);
-      return withOptionalJson({ deleted: result.deleted, revision: BigInt(result.revision) });
+      return asResult({ deleted: result.deleted, revision: BigInt(result.revision) });
     });
   }
 

@@ -7,7 +7,6 @@
  * it must check `held`.
  */
 
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import type { WriteOptions } from "../base/kv-types.ts";
 import type { Lease } from "../base/lease.ts";
 import { CALL, checkOptions } from "../base/options.ts";
@@ -83,7 +82,11 @@ export class Lock implements AsyncDisposable {
     this.signal = signal;
     this.#lease = lease;
     this.#release = release;
-    withOptionalJson(this, () => ({ fencingNumber: `${fencingNumber}` }));
+  }
+
+  /** @internal */
+  toJSON(): object {
+    return { fencingNumber: `${this.fencingNumber}` };
   }
 
   /** @internal @see Lease.safeUntil */

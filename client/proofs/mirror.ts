@@ -5,7 +5,7 @@
 
 import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { withJson } from "../../protocol/base/json-form.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { encodeChain, encodeLink } from "../../protocol/membership/view-chain.ts";
 import type { ProvenEntry } from "../../protocol/proofs/proof-check.ts";
@@ -126,7 +126,7 @@ export class Mirror<T = string> {
       throw error;
     });
     const following = entries[request.limit]?.key ?? next;
-    return withOptionalJson({
+    return withJson({
       entries: entries.slice(0, request.limit).flatMap((entry) => this.#validEntryOf(entry, { onInvalid }) ?? []),
       continuation: following === null ? null : AT + hex(following),
       revision: BigInt(head.note.revision),
@@ -234,13 +234,8 @@ export class Mirror<T = string> {
     }
   }
 
-  #entryOf({ key, value, createRevision, modRevision, version, writer, timeMs }: ProvenEntry): MirrorEntry<T> {
+  #entryOf({ key, value, writer, timeMs, ...revisions }: ProvenEntry): MirrorEntry<T> {
     const keyBytes = new Uint8Array(bytesOf(key));
-    const revisions = {
-      createRevision: BigInt(createRevision),
-      modRevision: BigInt(modRevision),
-      version: BigInt(version),
-    };
     const entry = new StoredEntry(textOfKey(keyBytes), keyBytes, this.#codec.decode(value), revisions);
     return Object.assign(entry, { writer: writer === null ? null : hex(writer), timeMs: timeMs || null });
   }

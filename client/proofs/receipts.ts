@@ -5,7 +5,7 @@
 
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
-import { withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeLink } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf } from "../../protocol/ordering/view.ts";
@@ -144,7 +144,7 @@ function receiptOf(crypto: Crypto, collected: Collected): Receipt {
     signedNoteOf(crypto, { note, view, text, signatures: [{ replica, signature }] }),
   );
   const trust = { crypto, genesis: note.genesis, chain };
-  return withOptionalJson({
+  return asResult({
     text: collectedText(crypto, collected),
     revision: BigInt(note.revision),
     timeMs: note.timeMs,

@@ -2,7 +2,7 @@
 
 import { bytesOf, type Digest, hex, isBytes, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { jsonFields, withOptionalJson } from "../../protocol/base/json-form.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import type { VerifyingCrypto } from "../../protocol/crypto/contract.ts";
 import { encodeChain } from "../../protocol/membership/view-chain.ts";
 import { inRanges, type NoteEntry } from "../../protocol/proofs/note.ts";
@@ -129,7 +129,7 @@ export function receiptOf(crypto: VerifyingCrypto, checked: CheckedNote, parts: 
   // Decode each value once; several entries may share it.
   const decoded = new Map([...values].map(([hash, bytes]) => [hash, { bytes, text: textOf(bytes) }]));
   const entries = noted.map((entry) => receiptEntry(entry, decoded));
-  const receipt: VerifiedReceipt = {
+  return asResult<VerifiedReceipt>({
     kind: note.kind,
     cluster: hex(note.genesis),
     revision: BigInt(note.revision),
@@ -149,8 +149,7 @@ export function receiptOf(crypto: VerifyingCrypto, checked: CheckedNote, parts: 
       }
       return entries[noted.findLastIndex((entry) => entry.key === wanted)] ?? null;
     },
-  };
-  return withOptionalJson(receipt, () => jsonFields({ ...receipt, ranges: receipt.ranges.map(jsonFields) }));
+  });
 }
 
 interface DecodedValue {
@@ -167,9 +166,9 @@ function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, DecodedValue
     writer: entry.writer === null ? null : hex(entry.writer),
     timeMs: entry.timeMs === 0 ? null : entry.timeMs,
   };
-  if (entry.type === "delete") return withOptionalJson({ type: "delete", ...change });
+  if (entry.type === "delete") return asResult({ type: "delete", ...change });
   const value = values.get(entry.valueHash);
-  return withOptionalJson({
+  return asResult({
     type: "put",
     ...change,
     createRevision: BigInt(entry.createRevision),

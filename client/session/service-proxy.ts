@@ -2,6 +2,7 @@
 
 import { hex, isBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { decodeResults } from "../../protocol/store/commands.ts";
@@ -220,7 +221,7 @@ export class ServiceProxy implements AsyncDisposable {
     const results = decoded(() => decodeResults(resolution.results));
     const bytes = isRejection(results) ? undefined : results[index];
     if (status === undefined || bytes === undefined) throw unexpected("an unreadable resolution");
-    return { type: "replied", status, bytes };
+    return asResult({ type: "replied", status, bytes });
   }
 
   /** @internal Replaces dead connections within `ms`, as lease renewals require. */
@@ -325,7 +326,7 @@ export class ServiceProxy implements AsyncDisposable {
 
   async #outcomeOf(result: Promise<Uint8Array>, options: CallOptions | undefined): Promise<ServiceOutcome> {
     try {
-      return { type: "replied", status: "OK", bytes: await result };
+      return asResult({ type: "replied", status: "OK", bytes: await result });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const { outcome, requestId } = error.detail as { outcome?: string; requestId?: RequestId };

@@ -2,7 +2,7 @@
  * The three kinds of error: `InvariantViolation` is a bug, `QuorateError` is an operating error with a stable code, and
  * `Rejection` is a fault of another replica or a client, which exported functions return and never throw.
  */
-import { jsonFields, withOptionalJson } from "./json-form.ts";
+import { asResult, jsonFields } from "./json-form.ts";
 
 /** Only the driver's outermost function catches this error, and the process then exits. */
 export class InvariantViolation extends Error {
@@ -104,11 +104,12 @@ export class QuorateError extends Error {
   constructor(code: ErrorCode, message: string, detail: Readonly<Record<string, unknown>> = {}, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;
-    this.detail = Object.values(detail).some((field) => typeof field === "bigint")
-      ? withOptionalJson({ ...detail })
-      : detail;
-    // Without the stack and the cause, because the form may be sent to a stranger.
-    withOptionalJson(this, () => ({ ...jsonFields(this), message: this.message }));
+    this.detail = Object.values(detail).some((field) => typeof field === "bigint") ? asResult(detail) : detail;
+  }
+
+  /** @internal Without the stack and the cause, because the form may be sent to a stranger. */
+  toJSON(): object {
+    return { ...jsonFields(this), message: this.message };
   }
 }
 recognizeAcrossCopies(QuorateError, "QuorateError");

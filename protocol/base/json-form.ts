@@ -1,44 +1,59 @@
 /**
  * The JSON forms of the SDK's results and errors. JSON has neither bigints nor bytes, so revisions become text, and
- * bytes that are not UTF-8 become base64, as in `kv get -o json`. `toJSON` is not enumerable, so a result stays a plain
- * object.
+ * bytes that are not UTF-8 become base64, as in `kv get -o json`.
  */
-import { bytesField, isBytes } from "./bytes.ts";
+import { bytesField, isBytes, latin1, textOf } from "./bytes.ts";
 
-/** Shared by all copies of the SDK, since a bundler may load several. */
-const ENABLED = Symbol.for("quorate.jsonForms");
-const shared = globalThis as { [ENABLED]?: boolean };
+/** Does nothing, because all results and errors have a JSON form. */
+export function enableJsonForms(_on: boolean = true): void {}
 
-/**
- * Gives all later results and errors a JSON form, so that `Response.json(await kv.put(…))` works. Without this call,
- * only entries and changes have one. It applies to the whole program: a replacer of `JSON.stringify` then gets
- * revisions as text, not as bigints.
- */
-export function enableJsonForms(on: boolean = true): void {
-  shared[ENABLED] = on;
+/** The base of results. Their JSON form is on the prototype, so it costs a call nothing. */
+export class JsonForm {
+  toJSON(): object {
+    return jsonFields(this);
+  }
+}
+// Tests and `console.log` go by the constructor, so without its own a result counts as a plain object.
+Reflect.deleteProperty(JsonForm.prototype, "constructor");
+
+/** A copy of `fields` that has a JSON form. */
+export function asResult<T extends object>(fields: T): T {
+  return Object.assign(new JsonForm(), fields);
 }
 
+/** Gives a JSON form to an object that `asResult` cannot copy, such as a Map or one with getters. */
 export function withJson<T extends object>(value: T, toJSON: () => object = () => jsonFields(value)): T {
   return Object.defineProperty(value, "toJSON", { value: toJSON, writable: true });
 }
 
-/** For values that released programs serialize with their own replacer, from which `toJSON` would hide the bigints. */
-export function withOptionalJson<T extends object>(value: T, toJSON?: () => object): T {
-  return shared[ENABLED] ? withJson(value, toJSON) : value;
-}
-
-/**
- * Converts only the top level. Bytes in `keyBytes` or `key` become `key` or `keyBase64`, and likewise for other names.
- */
+/** Bytes in `keyBytes` or `key` become `key` or `keyBase64`, and likewise for other names and for lists of bytes. */
 export function jsonFields(fields: object): Record<string, unknown> {
   const json: Record<string, unknown> = {};
   for (const [name, field] of Object.entries(fields)) {
-    if (typeof field === "bigint") json[name] = name === "version" ? Number(field) : `${field}`;
-    else if (isBytes(field)) {
+    if (isBytes(field)) {
       const shortName = name.replace(/Bytes$/, "");
       delete json[shortName];
       Object.assign(json, bytesField(shortName, field));
-    } else if (name !== "valueBytes") json[name] = field;
+    } else if (Array.isArray(field) && name !== "value" && field.length > 0 && field.every(isBytes)) {
+      const texts = field.map(textOf);
+      if (texts.includes(null)) json[`${name}Base64`] = field.map((bytes) => btoa(latin1(bytes)));
+      else json[name] = texts;
+    } else if (name === "version" && typeof field === "bigint") json[name] = Number(field);
+    // The names inside a stored value are the program's, and mean nothing here.
+    else if (name === "value") json[name] = formOf(field, valueFields);
+    else if (name !== "valueBytes" || field !== null) json[name] = formOf(field, jsonFields);
   }
   return json;
+}
+
+function valueFields(fields: object): object {
+  return Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, formOf(field, valueFields)]));
+}
+
+function formOf(field: unknown, fieldsOf: (fields: object) => object): unknown {
+  if (typeof field === "bigint") return `${field}`;
+  if (typeof field !== "object" || field === null || typeof Reflect.get(field, "toJSON") === "function") return field;
+  if (Array.isArray(field)) return field.map((each) => formOf(each, fieldsOf));
+  const isRaw = (JSON as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(field);
+  return !isRaw && Object.prototype.toString.call(field) === "[object Object]" ? fieldsOf(field) : field;
 }

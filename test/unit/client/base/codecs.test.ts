@@ -40,7 +40,6 @@ describe("the bytes that a write with checkRoundTrip stores", () => {
     ["a decode that encode does not reverse", own(String, (text) => Number(text) * 100), 2, "each round trip"],
     ["an asynchronous decode", own(String, () => Promise.reject(new Error("no key"))), "a", "synchronous"],
     ["a field that the schema strips", strict(z.array(z.object({}))), [{ emial: "a" }], 'drop the field "0.emial"'],
-    ["a bigint", json(), { revision: 7n }, "BigInt"],
     ["a cycle", json(), cyclic, "circular"],
     ["text instead of bytes", { ...utf8, encode: (text) => text as never }, "a", "Uint8Array"],
   ])("are refused for %s", (_, codec, value, cause) => {
@@ -180,12 +179,4 @@ test("json stores undefined fields, empty objects, instances and objects with a 
 test("a mismatch with the schema names the field", () => {
   const codec = json(z.object({ user: z.object({ age: z.number() }) }));
   expect(() => stored(codec, { user: { age: "7" } })).toThrow('the field "user.age" of the value does not match');
-});
-
-test("json refuses to read an integer that it would round, but reads text and its own numbers", () => {
-  const read = (text: string) => json().decode(utf8.encode(text));
-  expect(() => read('{"a":"\\"","id":-12345678901234567891}')).toThrow("would round");
-  const value = { text: '\\" 12345678901234567891', numbers: [2 ** 63, 1e20, 0.1 + 0.2, 2 ** 53 - 1] };
-  expect(read(JSON.stringify(value))).toEqual(value);
-  expect(read("9223372036854775808")).toBe(2 ** 63);
 });

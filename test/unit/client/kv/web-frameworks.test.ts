@@ -3,8 +3,8 @@
  * What web frameworks need: results and errors have a JSON form, and errors are recognized by every copy of the SDK.
  */
 import { deepStrictEqual } from "node:assert";
-import { beforeEach, describe, expect, test, vi } from "vitest";
-import { bytes } from "../../../../client/base/codecs.ts";
+import { describe, expect, test, vi } from "vitest";
+import { bytes, json } from "../../../../client/base/codecs.ts";
 import { ConflictError, QuorateError, UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { InvalidEntry } from "../../../../client/base/kv-types.ts";
 import { RefusedError, withRefusal } from "../../../../client/base/refusals.ts";
@@ -19,58 +19,109 @@ const sent = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 const requestId = { session: 1, sequence: 2 };
 const refusal = () => withRefusal(new QuorateError("NOT_PERMITTED", "no"), { type: "now" });
 
-test("by default, a program's replacer gets the bigints, bytes and errors, as with 0.6.0", async () => {
-  const tag = (_: string, value: unknown) => {
-    if (typeof value === "bigint") return `${value}n`;
-    if (value instanceof Uint8Array) return [...value];
-    return value instanceof ConflictError ? { failed: value.revision } : value;
-  };
-  const { clock, kv } = await connectedToService(() => LEVEL_NEWEST);
-  const written = await awaitResult(clock, kv.put("a", "1"), 500);
-  const updating = kv.withCodec(bytes).update("a", () => Uint8Array.of(0xff));
-  const updated = await awaitResult(clock, updating, 500);
-  expect(JSON.parse(JSON.stringify([written, updated, new ConflictError(7n)], tag))).toEqual([
-    { revision: "1n", createRevision: "1n", version: "1n" },
-    { value: [0xff], revision: "2n" },
-    { failed: "7n" },
-  ]);
-});
+describe("the JSON form", () => {
+  test("does not depend on enableJsonForms", () => {
+    for (const on of [true, false]) {
+      enableJsonForms(on);
+      expect(sent(new ConflictError(7n))).toMatchObject({ revision: "7" });
+    }
+  });
 
-describe("with enableJsonForms, the JSON form", () => {
-  beforeEach(() => {
-    enableJsonForms();
-    return () => enableJsonForms(false);
+  test("exists for whatever a method of Kv returns", async () => {
+    const { clock, kv: texts } = await connectedToService();
+    const kv = texts.withCodec(json());
+    const value = { version: 2n ** 64n, list: [1n] };
+    const first = async <T>(items: AsyncIterable<T>): Promise<T> => {
+      for await (const item of items) return item;
+      throw new Error("there is no result");
+    };
+    const lease = await awaitResult(clock, kv.lease(600), 1_000);
+    const calls: Record<string, () => unknown> = {
+      put: () => kv.put("a/1", value),
+      get: () => kv.get("a/1", { stamps: true, timeLeft: true }),
+      getMany: () => kv.getMany(["a/1"]),
+      page: () => kv.page(),
+      range: () => first(kv.range()),
+      list: () => Promise.all([first(kv.list()), first(kv.list({ prefix: "a/" }))]),
+      count: () => kv.count(),
+      cas: () => kv.cas("b", { expect: "absent", value }),
+      update: () => kv.update("b", () => value),
+      txn: () => kv.txn().do(op.get("b"), op.put("c", value)).commit(),
+      transact: () => kv.transact((tx) => tx.range(kv, { prefix: "a/" })),
+      delete: () => kv.delete("b"),
+      deletePrefix: () => kv.deletePrefix("c"),
+      history: () => first(kv.history("b")),
+      watch: () => first(kv.watch({ key: "b", fromRevision: 3n, previous: true })),
+      watchRevisions: () => first(kv.watchRevisions({ fromRevision: 1n })),
+      cache: async () => Array.from(await kv.cache({ prefix: "a/" })),
+      historyState: () => kv.historyState(),
+      now: () => kv.now(),
+      level: () => kv.level(),
+      whoami: () => kv.whoami(),
+      rules: () => kv.rules(),
+      replicas: () => kv.replicas(),
+      outcome: () => kv.outcome(requestId),
+      lease: () => lease,
+      leases: () => first(kv.leases()),
+      renewLease: () => kv.renewLease(lease.id),
+      lock: () => kv.lock("l1", { lease }),
+      tryLock: () => kv.tryLock("l2", { lease }),
+      elect: () => kv.elect("l3", value, { lease }),
+      leader: () => kv.leader("l3"),
+      revokeLease: () => kv.revokeLease(lease),
+    };
+    const others = {
+      "return a Kv, an id or nothing": ["constructor", "namespace", "withCodec", "addClient", "revokeClient", "close"],
+      "have their own test below": ["receipt"],
+      "return what put and delete return": ["offer", "cancelOffer"],
+      "return a bare bigint, to which only the program can give a form": ["compact", "raiseRevision"],
+    };
+    const methods: string[] = [];
+    for (let type = Object.getPrototypeOf(kv); type !== Object.prototype; type = Object.getPrototypeOf(type))
+      for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(type)))
+        if (typeof value === "function") methods.push(name);
+    expect(new Set([...Object.keys(calls), ...Object.values(others).flat()])).toEqual(new Set(methods));
+    for (const [name, call] of Object.entries(calls)) {
+      const result = await awaitResult(clock, Promise.resolve(call()), 5_000);
+      // Bytes without a form become an object of their indexes.
+      expect(JSON.stringify(result), name).not.toMatch(/"0":|"Buffer"/);
+    }
+    expect(sent(await awaitResult(clock, kv.get("a/1")))).toMatchObject({ value: { version: `${2n ** 64n}` } });
+    expect(sent(await awaitResult(clock, kv.whoami(), 1_000))).toMatchObject({
+      read: [""],
+      usage: { valueBytes: expect.any(Number) },
+    });
   });
 
   test("of each result has revisions as text", async () => {
     const { clock, kv } = await connectedToService(() => LEVEL_NEWEST);
-    const json = async (call: Promise<unknown>) => sent(await awaitResult(clock, call, 500));
+    const form = async (call: Promise<unknown>) => sent(await awaitResult(clock, call, 500));
     const entry = { key: "a", value: "1", createRevision: "1", modRevision: "1", version: 1 };
     const page = { entries: [entry], revision: "1", continuation: null };
-    expect(await json(kv.put("a", "1"))).toEqual({ revision: "1", createRevision: "1", version: 1 });
-    expect(await json(kv.page())).toEqual(page);
-    expect(await json(kv.cas("a", { expect: "absent", value: "2" }))).toEqual({ swapped: false, revision: "1" });
+    expect(await form(kv.put("a", "1"))).toEqual({ revision: "1", createRevision: "1", version: 1 });
+    expect(await form(kv.page())).toEqual(page);
+    expect(await form(kv.cas("a", { expect: "absent", value: "2" }))).toEqual({ swapped: false, revision: "1" });
     const inner = kv.txn().do(op.delete("x"), op.deleteRange({ prefix: "y" }));
-    expect(await json(kv.txn().do(op.page({}), op.put("b", "1"), inner).commit())).toMatchObject({
+    expect(await form(kv.txn().do(op.page({}), op.put("b", "1"), inner).commit())).toMatchObject({
       succeeded: true,
       revision: "2",
       results: [page, { revision: "2" }, { results: [{ deleted: false }, { deleted: 0 }] }],
     });
     const updating = kv.withCodec(bytes).update("a", () => Uint8Array.of(0xff));
-    expect(await json(updating)).toEqual({ valueBase64: "/w==", revision: "3" });
+    expect(await form(updating)).toEqual({ valueBase64: "/w==", revision: "3" });
     const invalid: InvalidEntry[] = [];
-    await json(kv.get("a", { onInvalid: (each) => invalid.push(each) }));
+    await form(kv.get("a", { onInvalid: (each) => invalid.push(each) }));
     expect(sent(invalid)).toMatchObject([
       { key: "a", valueBase64: "/w==", error: { code: "DECODE_FAILED", detail: { key: "a", revision: "3" } } },
     ]);
-    expect(await json(kv.delete("a"))).toEqual({ deleted: true, revision: "4" });
-    expect(await json(kv.deletePrefix("b"))).toEqual({ deleted: 1, revision: "5" });
-    expect(await json(kv.historyState())).toMatchObject({ revision: "5", oldest: expect.any(String) });
-    expect(await json(kv.now())).toEqual({ revision: "5", timeMs: expect.any(Number) });
+    expect(await form(kv.delete("a"))).toEqual({ deleted: true, revision: "4" });
+    expect(await form(kv.deletePrefix("b"))).toEqual({ deleted: 1, revision: "5" });
+    expect(await form(kv.historyState())).toMatchObject({ revision: "5", oldest: expect.any(String) });
+    expect(await form(kv.now())).toEqual({ revision: "5", timeMs: expect.any(Number) });
     const lease = await awaitResult(clock, kv.lease(60), 500);
     expect(sent(lease)).toMatchObject({ id: lease.id, seconds: 60 });
-    expect(await json(kv.tryLock("job", { lease }))).toEqual({ fencingNumber: "6" });
-    expect(await json(kv.revokeLease(lease))).toEqual({ deleted: 1, revision: "7" });
+    expect(await form(kv.tryLock("job", { lease }))).toEqual({ fencingNumber: "6" });
+    expect(await form(kv.revokeLease(lease))).toEqual({ deleted: 1, revision: "7" });
   });
 
   test("leaves a result a plain object, to which a program may assign its own form", async () => {

@@ -359,21 +359,6 @@ test("an undefined bound widens neither a receipt nor a condition, and json take
   expect(await run(() => kv.withCodec(json()).put("a", { b: Buffer.from("a") }))).toBe("INVALID_ARGUMENT");
 });
 
-test.for([
-  ["12345678.12345678901234567890123", "DECODE_FAILED"],
-  ["9007199254740993.0", "DECODE_FAILED"],
-  ["1e-400", "DECODE_FAILED"],
-  ["1e400", "DECODE_FAILED"],
-  ["0.10000000000000001", "ok"],
-  ["1.100000000000000000000", "ok"],
-  ["0.0000000000000000000", "ok"],
-  ['"0.12345678901234567890123"', "ok"],
-] as const)("an update of JSON with %s gives %s", async ([number, expected]) => {
-  const { clock, kv, run } = await filled();
-  await awaitResult(clock, kv.put("j", `{"x":${number}}`), 100);
-  expect(await run(() => kv.withCodec(json<object>()).update("j", (value) => ({ ...value, y: 1 })))).toBe(expected);
-});
-
 test("an administrator's key cannot become an added client", async () => {
   const { kv, cluster } = await filled();
   const adding = kv.addClient({ identity: cluster.world.administrators[0] as never, name: "alice/app", read: ["a"] });

@@ -1,0 +1,84 @@
+/** Reads and writes JSON without rounding its numbers. */
+import { isRecord } from "./options.ts";
+
+interface RawJson {
+  readonly rawJSON: string;
+}
+
+/** TypeScript does not declare the access to source text yet. */
+const Json = JSON as unknown as {
+  parse(text: string, reviver: (name: string, value: unknown, context: { source: string }) => unknown): unknown;
+  rawJSON(text: string): RawJson;
+  isRawJSON(value: unknown): value is RawJson;
+};
+
+/**
+ * An integer beyond 2^53 becomes a bigint. Without `always`, one that a number prints with the same digits stays a
+ * number, so that a program reads the numbers that it has written.
+ */
+export function parseJson(text: string, always = false): unknown {
+  // A reviver is several times slower.
+  if (!/(?<![\d.])(?:\d{17}|9\d{15})/.test(text)) return JSON.parse(text);
+  return Json.parse(text, (_, value, { source }) => {
+    if (typeof value !== "number" || Number.isSafeInteger(value) || !/^-?\d+$/.test(source)) return value;
+    return always || source !== `${value}` ? BigInt(source) : value;
+  });
+}
+
+/** Writes a bigint as an integer. */
+export function stringifyJson(value: unknown): string | undefined {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return JSON.stringify(value, (_, field) => (typeof field === "bigint" ? Json.rawJSON(`${field}`) : field));
+  }
+}
+
+/**
+ * A copy of `value` in which each unchanged number has the digits that it has in `stored`, such as 1.0 or 1e400. A
+ * *place* is a path without its array indexes, so a number keeps its digits when its element moves.
+ * @throws Error if different stored numbers at one place read as the same, and it is unclear which of them remain
+ */
+export function withStoredDigits(value: unknown, stored: string): unknown {
+  if (JSON.stringify(JSON.parse(stored)) === stored) return value;
+  // Places are numbered, because a whole path for each would cost quadratic time.
+  const places = new Map<string, number>();
+  // By place and value, which has a tilde if it is that of a bigint.
+  const numbers = new Map<string, { readonly sources: string[]; used: number }>();
+  const note = (field: unknown, place: number): void => {
+    if (Json.isRawJSON(field)) {
+      const key = `${place} ${typeof parseJson(field.rawJSON) === "bigint" ? "~" : ""}${Number(field.rawJSON)}`;
+      if (!numbers.get(key)?.sources.push(field.rawJSON)) numbers.set(key, { sources: [field.rawJSON], used: 0 });
+    } else if (typeof field === "object" && field !== null) {
+      for (const [name, inner] of Object.entries(field)) {
+        const step = Array.isArray(field) ? `${place}` : `${place} ${name}`;
+        if (!places.has(step)) places.set(step, places.size + 1);
+        note(inner, places.get(step) as number);
+      }
+    }
+  };
+  const restore = (field: unknown, place: number | undefined): unknown => {
+    if (place === undefined) return field;
+    // Not left to `stringifyJson`, because a program's `BigInt.prototype.toJSON` would turn it into text.
+    if (typeof field === "bigint") return numbers.has(`${place} ~${Number(field)}`) ? Json.rawJSON(`${field}`) : field;
+    // A schema may have turned a bigint into a number.
+    const same = typeof field === "number" && (numbers.get(`${place} ${field}`) ?? numbers.get(`${place} ~${field}`));
+    if (same) return Json.rawJSON(same.sources[same.used++ % same.sources.length] as string);
+    if (Array.isArray(field)) return field.map((inner) => restore(inner, places.get(`${place}`)));
+    if (!isRecord(field) || "toJSON" in (field as object) || Json.isRawJSON(field)) return field;
+    const fields = Object.entries(field as object);
+    if (fields.length === 0) return field;
+    return Object.fromEntries(fields.map(([name, inner]) => [name, restore(inner, places.get(`${place} ${name}`))]));
+  };
+  note(
+    Json.parse(stored, (_, field, { source }) => (typeof field === "number" ? Json.rawJSON(source) : field)),
+    0,
+  );
+  const restored = restore(value, 0);
+  for (const { sources, used } of numbers.values()) {
+    const isUnclear = used > 0 && used !== sources.length && new Set(sources).size > 1;
+    if (isUnclear && sources.some((source) => /[\d.]{17}|[eE][+-]?\d{3}/.test(source)))
+      throw new Error("the rewrite changes a list whose numbers JavaScript cannot tell apart; update it as text");
+  }
+  return restored;
+}

@@ -1,0 +1,87 @@
+/** `json` reads every number of valid JSON, and a rewrite keeps the digits of those that it does not change. */
+import { expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { type Codec, forRewriting, json, utf8 } from "../../../../client/base/codecs.ts";
+import { awaitResult } from "../fixture.ts";
+import { connectedToService } from "../real-store.ts";
+
+const read = <T>(text: string, codec: Codec<T> = json()): T => codec.decode(utf8.encode(text));
+
+function rewritten<T>(text: string, change: (value: T) => unknown, codec: Codec<T> = json()): string {
+  const once = forRewriting(codec);
+  return utf8.decode(once.encode(change(read(text, once)) as T));
+}
+
+test.each([2n ** 53n + 1n, 2n ** 63n, -12345678901234567891n, 10n ** 400n])("%i is read and written as it is", (id) => {
+  const text = `{"a":"\\"","id":${id}}`;
+  expect(read(text)).toEqual({ a: '"', id });
+  expect(utf8.decode(json().encode(read(text)))).toBe(text);
+});
+
+test("a program reads its own large numbers as numbers, and digits in text as text", () => {
+  const value = { text: '\\" 12345678901234567891', numbers: [2 ** 63, 1e20, 1e300, 0.1 + 0.2, 2 ** 53 - 1] };
+  expect(read(JSON.stringify(value))).toEqual(value);
+});
+
+test("a schema gets a large integer exactly, or as a number if it wants one and that prints the same", () => {
+  expect(read("1799458800123456800", json(z.coerce.bigint()))).toBe(1799458800123456800n);
+  expect(read("1799458800123456800", json(z.number()))).toBe(1799458800123456800);
+  expect(() => read("1799458800123456789", json(z.number()))).toThrow("does not match the schema");
+  const address = json(z.object({ address: z.string() }));
+  expect(read('{"address":"a","ns":1799458800123456789}', address)).toEqual({ address: "a" });
+});
+
+test("update and transact keep the digits of the numbers that they do not change", async () => {
+  const { clock, kv } = await connectedToService();
+  const numbers = "12345678.12345678901234567890123,9007199254740993.0,9007199254740993,1e-400,1e400,-1E500,1.0,1,-0";
+  const text = (count: number): string => `{"count":${count},"x":[${numbers}]}`;
+  await awaitResult(clock, kv.put("j", text(0)));
+  let count = 0;
+  const schema = z.looseObject({ count: z.number() });
+  for (const codec of [json<z.infer<typeof schema>>(), json(schema), json(schema, { checkRoundTrip: false })]) {
+    const own = kv.withCodec(codec);
+    await awaitResult(
+      clock,
+      own.update("j", (value) => ({ ...value, count: ++count })),
+      500,
+    );
+    const transacted = kv.transact(async (tx) => tx.put(own, "j", { ...(await tx.get(own, "j")), count: ++count }));
+    await awaitResult(clock, transacted, 500);
+    expect((await awaitResult(clock, kv.get("j")))?.value).toBe(text(count));
+  }
+});
+
+test("without checkRoundTrip, transact replaces a value that is not JSON", async () => {
+  const { clock, kv } = await connectedToService();
+  await awaitResult(clock, kv.put("j", "text"));
+  const own = kv.withCodec(json(undefined, { checkRoundTrip: false }));
+  await awaitResult(
+    clock,
+    kv.transact(async (tx) => tx.put(own, "j", [await tx.get(kv, "j")])),
+    500,
+  );
+  expect((await awaitResult(clock, kv.get("j")))?.value).toBe('["text"]');
+});
+
+test("a number keeps its digits when its element moves, and lends them to no other field", () => {
+  const list = '[{"p":0.1},{"p":0.20000000000000000001},{"p":1e400}]';
+  expect(rewritten<object[]>(list, (all) => all.slice(1).reverse())).toBe('[{"p":1e400},{"p":0.20000000000000000001}]');
+  expect(rewritten<object>('{"a":1e-400,"b":2}', (all) => ({ ...all, b: 0, c: 0 }))).toBe('{"a":1e-400,"b":0,"c":0}');
+  expect(() => rewritten<object>('{"a":1e400}', (all) => ({ ...all, b: 1 / 0 }))).toThrow(
+    '"b" of the value is Infinity',
+  );
+});
+
+test("a rewrite keeps an integer that its schema rounds, or that the program's own toJSON would turn into text", () => {
+  const text = '{"id":1799458800123456789}';
+  expect(rewritten(text, (same) => same, json(z.object({ id: z.coerce.number() })))).toBe(text);
+  Object.defineProperty(BigInt.prototype, "toJSON", { value: () => "text", configurable: true });
+  onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, "toJSON"));
+  expect(rewritten(text, (same) => same)).toBe(text);
+});
+
+test("a rewrite is refused if it is unclear which of two close numbers it keeps", () => {
+  const dropFirst = (all: number[]) => all.slice(1);
+  expect(() => rewritten("[0.10000000000000000001,0.10000000000000000002]", dropFirst)).toThrow("cannot tell apart");
+  expect(rewritten("[1799458800123456789,1799458800123456800]", dropFirst)).toBe("[1799458800123456800]");
+});
