@@ -62,7 +62,7 @@ async function orderUnreviewed(cluster: TestCluster, step: Step): Promise<void> 
     { cluster: cluster.file, crypto: nodeCrypto, transport: wsTransport },
     key,
   );
-  onTestFinished(() => session.close());
+  onTestFinished(async () => void (await session.close()));
   const statement = { ...step, number: nextNumber(Date.now()), notAfterMs: Date.now() + 60_000 };
   const signed = await signWith(nodeCrypto, [key], (by) => signStatement(session.chain.newest.cluster, statement, by));
   await submitStatement(session, signed, { timeoutMs: 60_000 });
