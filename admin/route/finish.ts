@@ -72,7 +72,9 @@ export async function requireReleases(
 
 /** @throws QuorateError REFUSED if a step needs a READY, and the cluster's time is too far ahead for one */
 export async function requireReadyTime(parts: FinishParts, steps: readonly Step[]): Promise<void> {
-  if (reconfigurationsIn(steps).some(({ change }) => awaitsReady(change)))
+  // In crash mode, two members follow the earlier of their clocks, and may report a lead that no other machine sees.
+  const seesLead = parts.session.clusterMs > parts.clock.wallMs();
+  if (seesLead && reconfigurationsIn(steps).some(({ change }) => awaitsReady(change)))
     await requireNoLead((member) => statusOf(parts, member), reachedView(parts.known()));
 }
 

@@ -1,10 +1,12 @@
 /** The time by which a command dates a change: the cluster's, which may be ahead of every clock. */
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { writeErr } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { governed, type Invocation } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
 
-const OFFLINE_MS = 500;
+/** Enough for a handshake between continents. */
+const OFFLINE_MS = 2_000;
 
 /** `--sign-only` also works offline: without a quick answer, it uses this machine's clock. */
 export async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: ProposeOptions): Promise<number> {
@@ -16,6 +18,10 @@ export async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly
     );
   } catch (error) {
     if (signOnly === undefined || !(error instanceof QuorateError)) throw error;
+    writeErr(
+      invocation.io,
+      `kv: the cluster did not tell its time (${error.code}), so this machine's clock dates the change\n`,
+    );
     return Date.now();
   }
 }

@@ -232,12 +232,14 @@ export class Replicas {
   get clockCorrectionMs(): number {
     // The readings of lost connections may be stale, so they count only while the others are too few.
     const isEnough = this.readyCount >= this.#view.witnesses;
+    const localMs = this.#clock.wallMs() - this.#clock.monotonicMs();
+    // A member that tells no time counts as agreeing with this clock. Otherwise it could keep the reports too few.
     const told = this.#connections.flatMap(({ ready, clusterTimeMs }) =>
-      ready || !isEnough ? (clusterTimeMs ?? []) : [],
+      ready ? (clusterTimeMs ?? localMs) : isEnough ? [] : (clusterTimeMs ?? []),
     );
     if (told.length < this.#view.witnesses) return 0;
     const median = told.sort((a, b) => a - b)[Math.floor((told.length - 1) / 2)] as number;
-    const correctionMs = Math.round(median + this.#clock.monotonicMs() - this.#clock.wallMs());
+    const correctionMs = Math.round(median - localMs);
     return Math.abs(correctionMs) <= CLOCK_TOLERANCE_MS ? 0 : correctionMs;
   }
 

@@ -36,6 +36,23 @@ describe("a client whose clock is wrong", () => {
     expect(Math.abs(session / 1_000 - (clock.wallMs() - ms))).toBeLessThan(HOUR_MS);
   });
 
+  test("corrects it although one of the three members that it reaches tells no time", async () => {
+    const { clock, kv } = await connected({
+      prepare: (cluster) => {
+        clientAhead(-HOUR_MS)(cluster);
+        cluster.replica(3).down = true;
+        const open = cluster.open.bind(cluster);
+        vi.spyOn(cluster, "open").mockImplementation((member, events) => {
+          cluster.tellsTime = member.id !== 2;
+          return open(member, events);
+        });
+      },
+    });
+    await expect(
+      awaitResult(clock, kv.put("a", "1", { deadlineMs: clock.wallMs() + 1_000 }), 500),
+    ).resolves.toBeDefined();
+  });
+
   test("learns the cluster's time again after a deadline expires too early", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(0) });
     await awaitResult(clock, kv.put("a", "1"));
