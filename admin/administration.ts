@@ -1,22 +1,19 @@
 /** Changes rights and settings with enough keys at hand. Each method takes the route of route/route.ts. */
 
 import type { ClientList } from "../client/base/client-rights.ts";
+import { guardAsync } from "../client/base/entrance.ts";
 import type { CallOptions, HistoryLimits } from "../client/base/kv-types.ts";
-import { CALL, checkOptions, type Known } from "../client/base/options.ts";
-import { ownCopy } from "../client/base/own-copy.ts";
 import type { FinishOptions } from "./ballots/proposal-info.ts";
 import { type LeaderMove, moveLeader } from "./route/leader-move.ts";
 import { Route, type RouteOptions } from "./route/route.ts";
 import type { GrantedRights, ProposedChange } from "./route/steps.ts";
+import { ADMINISTRATION_CALLS } from "./signatures.ts";
 
 /** Options of the methods of `Administration` that change something. */
 export interface ChangeOptions extends CallOptions, Pick<FinishOptions, "force"> {}
 
 /** Options of `Administration.grant`. */
 export interface GrantOptions extends GrantedRights, ChangeOptions {}
-
-const CHANGE: Known<ChangeOptions> = { ...CALL, force: true };
-const GRANT: Known<GrantOptions> = { ...CHANGE, keys: true, read: true, write: true, expiresMs: true };
 
 /**
  * A connection that uses administrators' keys to grant rights and change settings. Open it with
@@ -40,7 +37,6 @@ export class Administration implements AsyncDisposable {
    * (another statement came first), DEADLINE, UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
    */
   async grant(options: GrantOptions): Promise<void> {
-    checkOptions("grant", options, GRANT);
     const { keys, read, write, expiresMs } = options;
     await this.#apply({ type: "grant", keys, read, write, expiresMs }, options);
   }
@@ -50,7 +46,6 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`
    */
   async revoke(id: string, options: ChangeOptions = {}): Promise<void> {
-    checkOptions("revoke", options, CHANGE);
     await this.#apply({ type: "revoke", id }, options);
   }
 
@@ -59,7 +54,6 @@ export class Administration implements AsyncDisposable {
    * @throws QuorateError REFUSED (the level is in force already), LEVEL_UNKNOWN, and the errors of `grant`
    */
   async upgrade(level: number, options: ChangeOptions & Pick<FinishOptions, "without"> = {}): Promise<void> {
-    checkOptions("upgrade", options, { ...CHANGE, without: true });
     await this.#apply({ type: "upgrade", to: level }, options);
   }
 
@@ -69,7 +63,6 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`
    */
   async limitClients(maxClients: number, options: ChangeOptions = {}): Promise<void> {
-    checkOptions("limitClients", options, CHANGE);
     await this.#apply({ type: "limitClients", maxClients }, options);
   }
 
@@ -84,7 +77,6 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async limitHistory(limits: HistoryLimits, options: ChangeOptions = {}): Promise<void> {
-    checkOptions("limitHistory", options, CHANGE);
     await this.#apply({ type: "limitHistory", limits }, options);
   }
 
@@ -98,7 +90,6 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async name(key: string, name: string, options: ChangeOptions = {}): Promise<void> {
-    checkOptions("name", options, CHANGE);
     await this.#apply({ type: "name", names: [{ key, name }] }, options);
   }
 
@@ -114,7 +105,6 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async moveLeader(replica: number, options: ChangeOptions = {}): Promise<LeaderMove> {
-    checkOptions("moveLeader", options, CHANGE);
     return await moveLeader(this.#route, replica, options);
   }
 
@@ -123,7 +113,6 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`
    */
   async list(options: CallOptions = {}): Promise<ClientList> {
-    checkOptions("list", options, CALL);
     return await this.#route.call(options, (wait) => this.#route.parts.reads.clients(wait));
   }
 
@@ -142,7 +131,7 @@ export class Administration implements AsyncDisposable {
   }
 
   async #apply(change: ProposedChange, options: FinishOptions): Promise<void> {
-    const own = ownCopy(change);
-    await this.#route.call(options, (given) => this.#route.apply(own, given));
+    await this.#route.call(options, (given) => this.#route.apply(change, given));
   }
 }
+guardAsync(Administration.prototype, ADMINISTRATION_CALLS);

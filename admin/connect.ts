@@ -1,5 +1,7 @@
 /** `connectAdministration()` and `connectGovernance()`. They read the cluster file and the administrators' keys. */
-import { checkOptions, type Known } from "../client/base/options.ts";
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
+import { Signature } from "../client/base/entrance.ts";
+import { DURATION, isRecord, type Kind, listOf, OBJECT, objectWith, PATH_OR_DATA } from "../client/base/kinds.ts";
 import type { Transport } from "../client/base/ports.ts";
 import { type ConnectServiceOptions, endsOf, FILE_OPTIONS } from "../client/connect.ts";
 import { readIdentityFile } from "../client/files/identity-file.ts";
@@ -7,6 +9,7 @@ import { QuorateError } from "../protocol/base/errors.ts";
 import type { Identity } from "../protocol/crypto/identity.ts";
 import type { Administration } from "./administration.ts";
 import type { Governance } from "./governance.ts";
+import type { AdminSessionOptions } from "./members/admin-session.ts";
 import { type AdministratorKey, type AdministratorSigner, isIdentity, usableKey } from "./signers/signer.ts";
 
 /** Options of `connectAdministration()`. */
@@ -16,6 +19,8 @@ export interface AdministrationConnectOptions
   readonly administrators: readonly (string | Identity)[];
   /** Milliseconds that each call waits for a quorum; 5,000 by default. */
   readonly timeoutMs?: number | undefined;
+  /** Milliseconds to wait for a quorum when connecting; `timeoutMs` by default. */
+  readonly connectTimeoutMs?: number | undefined;
   /** Replaces the WebSocket transport. */
   readonly transport?: Transport | undefined;
 }
@@ -27,16 +32,17 @@ export interface SignerConnectOptions extends Omit<AdministrationConnectOptions,
    * The client key that connects if all administrators are signers. It must be allowed to read every key. Defaults to
    * `client.key` next to the cluster file.
    */
-  readonly identity?: string | Identity | undefined;
+  readonly identity?: string | Identity;
 }
 
-const ADMINISTRATION_OPTIONS: Known<SignerConnectOptions> = {
-  ...FILE_OPTIONS,
-  views: true,
-  timeoutMs: true,
-  transport: true,
-  administrators: true,
-};
+const SHARED = { ...FILE_OPTIONS, views: OBJECT, connectTimeoutMs: DURATION, transport: OBJECT };
+/** A signer may keep a state, so it is not copied. */
+const VOTER: Kind = (value, ...place) => (isRecord(value) && "sign" in value ? value : PATH_OR_DATA(value, ...place));
+const CONNECT_ADMINISTRATION = Signature.ofOptions<SignerConnectOptions>(
+  "connectAdministration",
+  { ...SHARED, administrators: listOf(VOTER) },
+  ["cluster", "administrators"],
+);
 
 /**
  * Connects as an administrator, who may grant and revoke clients' rights.
@@ -49,14 +55,15 @@ const ADMINISTRATION_OPTIONS: Known<SignerConnectOptions> = {
  * ```
  */
 export async function connectAdministration(options: SignerConnectOptions): Promise<Administration> {
-  checkOptions("connectAdministration", options, ADMINISTRATION_OPTIONS);
+  [options] = CONNECT_ADMINISTRATION.admit<[typeof options]>(arguments);
   const voters: AdministratorKey[] = [];
   for (const keys of options.administrators)
     voters.push(typeof keys === "string" ? await readIdentityFile(keys) : usableKey(keys));
-  const ends = await endsOf({ ...options, identity: voters.find(isIdentity) ?? options.identity });
+  const identity = voters.find(isIdentity);
+  const ends = await endsOf(identity ? { ...options, identity } : options);
   if (voters.length === 0) throw new QuorateError("NOT_ADMINISTRATOR", "administrators must have at least one key");
   const { Administration } = await import("./administration.ts");
-  return await Administration.open({ timeoutMs: options.timeoutMs, voters, ...ends });
+  return await Administration.open({ ...waitOf(options), voters, ...ends });
 }
 
 /** Options of `connectGovernance()`. */
@@ -70,13 +77,11 @@ export interface GovernanceConnectOptions extends Omit<AdministrationConnectOpti
   readonly signer?: AdministratorSigner | undefined;
 }
 
-const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
-  ...FILE_OPTIONS,
-  views: true,
-  timeoutMs: true,
-  transport: true,
-  signer: true,
-};
+const CONNECT_GOVERNANCE = Signature.ofOptions<GovernanceConnectOptions>(
+  "connectGovernance",
+  { ...SHARED, signer: objectWith("a signer", "sign") },
+  ["cluster"],
+);
 
 /**
  * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several
@@ -90,8 +95,19 @@ const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
  * ```
  */
 export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
-  checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
+  [options] = CONNECT_GOVERNANCE.admit<[typeof options]>(arguments);
   const { Governance } = await import("./governance.ts");
-  const { timeoutMs, signer } = options;
-  return await Governance.open({ timeoutMs, voters: signer && [usableKey(signer)], ...(await endsOf(options)) });
+  const { signer } = options;
+  return await Governance.open({
+    ...waitOf(options),
+    voters: signer && [usableKey(signer)],
+    ...(await endsOf(options)),
+  });
+}
+
+function waitOf({
+  timeoutMs,
+  connectTimeoutMs,
+}: Omit<AdministrationConnectOptions, "administrators">): Pick<AdminSessionOptions, "timeoutMs" | "connectTimeoutMs"> {
+  return { timeoutMs, connectTimeoutMs };
 }

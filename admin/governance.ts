@@ -1,9 +1,8 @@
 /** Proposals for one administrator, or for a client that may read everything (protocol section 11). */
 
 import type { ClientList } from "../client/base/client-rights.ts";
+import { guardAsync } from "../client/base/entrance.ts";
 import type { CallOptions } from "../client/base/kv-types.ts";
-import { CALL, checkOptions } from "../client/base/options.ts";
-import { ownCopy } from "../client/base/own-copy.ts";
 import { utf8 } from "../protocol/base/bytes.ts";
 import { withJson } from "../protocol/base/json-form.ts";
 import type { View } from "../protocol/ordering/view.ts";
@@ -20,9 +19,9 @@ import { Survey } from "./ballots/survey.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import type { LogOptions } from "./reads/reads.ts";
 import { approve, findProposal, finishTally, importFile, propose, reject } from "./route/ballot-route.ts";
-import { APPROVE, FINISH, IMPORT, LOG, PROPOSE } from "./route/options.ts";
 import { Route, type RouteOptions } from "./route/route.ts";
 import type { ProposedChange } from "./route/steps.ts";
+import { GOVERNANCE_CALLS } from "./signatures.ts";
 
 /**
  * A connection that uses one key, for changes that several administrators approve on their own machines.
@@ -65,9 +64,7 @@ export class Governance implements AsyncDisposable {
    * ```
    */
   async propose(change: ProposedChange, options: ProposeOptions = {}): Promise<ProposalInfo> {
-    checkOptions("propose", options, PROPOSE);
-    const own = ownCopy(change);
-    return this.route.call(options, (given) => propose(this.route, own, given));
+    return this.route.call(options, (given) => propose(this.route, change, given));
   }
 
   /**
@@ -75,7 +72,6 @@ export class Governance implements AsyncDisposable {
    * or the present keys.
    */
   async list(options: CallOptions = {}): Promise<ProposalInfo[]> {
-    checkOptions("list", options, CALL);
     return this.route.call(options, async (wait) => {
       const survey = await Survey.take(this.route.parts, wait);
       return survey.tallies.map((tally) => survey.infoOf(tally, { rivals: false }));
@@ -84,7 +80,6 @@ export class Governance implements AsyncDisposable {
 
   /** Returns one proposal, with every signed field in `review`. */
   async get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
-    checkOptions("get", options, CALL);
     return this.route.call(options, async (wait) => {
       const { survey, tally } = await findProposal(this.route, id, wait);
       if (isOpen(survey.stateOf(tally))) await survey.look(remaining(tally.proposal, survey.stepsOf(tally)), wait);
@@ -100,7 +95,6 @@ export class Governance implements AsyncDisposable {
    *   or expired; the errors of `finish`
    */
   async approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
-    checkOptions("approve", options, APPROVE);
     return this.route.call(options, (given) => approve(this.route, id, given));
   }
 
@@ -109,7 +103,6 @@ export class Governance implements AsyncDisposable {
    * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if you have approved it, or it is done, void or expired
    */
   async reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
-    checkOptions("reject", options, CALL);
     return this.route.call(options, (wait) => reject(this.route, id, wait));
   }
 
@@ -120,7 +113,6 @@ export class Governance implements AsyncDisposable {
    *   joining replica is not ready), LEVEL_UNKNOWN (a replica runs an earlier release), UNKNOWN_OUTCOME
    */
   async finish(id: string, options: FinishOptions = {}): Promise<ProposalInfo> {
-    checkOptions("finish", options, FINISH);
     return this.route.call(options, async (given) =>
       finishTally(this.route, await findProposal(this.route, id, given), given),
     );
@@ -131,7 +123,6 @@ export class Governance implements AsyncDisposable {
    * connection.
    */
   async export(id: string, options: CallOptions = {}): Promise<string> {
-    checkOptions("export", options, CALL);
     return this.route.call(options, async (wait) => {
       const { survey, tally } = await findProposal(this.route, id, wait);
       const { crypto, session } = this.route.parts;
@@ -145,14 +136,12 @@ export class Governance implements AsyncDisposable {
    * @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH, and the errors of `approve`
    */
   async import(file: string | Uint8Array, options: ImportOptions = {}): Promise<ProposalInfo> {
-    checkOptions("import", options, IMPORT);
     const [bytes, { name = "the file" }] = [typeof file === "string" ? utf8(file) : file, options];
     return this.route.call(options, (given) => importFile(this.route, { bytes, name }, given));
   }
 
   /** Returns the audit log: what administrators changed, when, and who signed. */
   async log(options: LogOptions = {}): Promise<ChangeLog> {
-    checkOptions("log", options, LOG);
     return this.route.call(options, async (wait) => {
       const { crypto, reads, session } = this.route.parts;
       const [page, names] = await Promise.all([reads.log(wait), reads.names(wait)]);
@@ -166,7 +155,6 @@ export class Governance implements AsyncDisposable {
    * read them.
    */
   async names(options: CallOptions = {}): Promise<ReadonlyMap<string, string>> {
-    checkOptions("names", options, CALL);
     return this.route.call(options, async (wait) => {
       const names = new Map(await this.route.parts.reads.names(wait));
       return withJson(names, () => Object.fromEntries(names));
@@ -175,7 +163,6 @@ export class Governance implements AsyncDisposable {
 
   /** Lists the founding clients and all clients with a grant, sorted by id. */
   async clients(options: CallOptions = {}): Promise<ClientList> {
-    checkOptions("clients", options, CALL);
     return this.route.call(options, (wait) => this.route.parts.reads.clients(wait));
   }
 
@@ -188,3 +175,4 @@ export class Governance implements AsyncDisposable {
     return this.close();
   }
 }
+guardAsync(Governance.prototype, GOVERNANCE_CALLS);

@@ -23,11 +23,15 @@
  * }, 60_000);
  * ```
  */
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
+
 import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { CHANGE } from "../admin/signatures.ts";
 import { withAnySignal } from "../client/base/cancelling.ts";
-import { checkOptions, invalidCall, isRecord, type Known } from "../client/base/options.ts";
+import { guardAsync, optionsOf, Signature } from "../client/base/entrance.ts";
+import { DATA, FLAG, INTEGER, invalidCall, KEY, listOf, TEXT } from "../client/base/kinds.ts";
 import {
   type ChangeOptions,
   type ConnectOptions,
@@ -71,7 +75,12 @@ export interface TestClusterOptions {
   readonly quotas?: Readonly<Record<string, number>> | undefined;
 }
 
-const OPTIONS: Known<TestClusterOptions> = { replicas: true, parties: true, clients: true, rules: true, quotas: true };
+const RULE = optionsOf<TestRule>({ prefix: KEY, kind: TEXT, shared: FLAG }, { required: ["prefix", "kind"] });
+const START = Signature.ofOptions<TestClusterOptions>(
+  "startTestCluster",
+  { replicas: INTEGER, parties: listOf(TEXT), clients: TEXT, rules: listOf(RULE), quotas: DATA },
+  [],
+);
 const SETUP_TIMEOUT_MS = 60_000;
 
 /** A running cluster. `await using` stops it. */
@@ -116,7 +125,7 @@ export interface TestCluster extends AsyncDisposable {
  * ```
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  checkOptions("startTestCluster", options, OPTIONS);
+  [options] = START.admit<[typeof options]>(arguments);
   const { parties, replicas = 4, clients = parties ? "own" : "listed" } = options;
   if (parties && options.replicas !== undefined)
     throw invalidCall("startTestCluster", "takes either replicas or parties, because each party has one replica");
@@ -163,7 +172,6 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
       return await cluster.connect({ ...own, identity: join(folder, "client.key") });
     },
     async approve(change, own = {}) {
-      checkOptions("approve", own, { force: true, signal: true, timeoutMs: true });
       // One at a time, because a finished proposal can void the pending ones.
       const approved = approvals.then(() => {
         if (stopped) throw hasStopped();
@@ -179,6 +187,9 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
     stop,
     [Symbol.asyncDispose]: stop,
   };
+  const replica = { id: INTEGER };
+  const approve = { change: CHANGE, options: optionsOf({ force: FLAG }) };
+  guardAsync(cluster, { approve, stopReplica: replica, startReplica: replica });
   try {
     for (const change of policy) await cluster.approve(change, { timeoutMs: SETUP_TIMEOUT_MS });
   } catch (error) {
@@ -189,10 +200,8 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
 }
 
 function policyOf({ parties, rules = [], quotas = {} }: TestClusterOptions): ProposedChange[] {
-  if (!Array.isArray(rules) || !isRecord(quotas))
-    throw invalidCall("startTestCluster", "expects a list as rules, and an object as quotas");
   const ofQuotas = Object.entries(quotas).map(([party, bytes]): ProposedChange => {
-    if (party !== "*" && !parties?.includes?.(party)) throw unknownParty("startTestCluster", party, parties);
+    if (party !== "*" && !parties?.includes(party)) throw unknownParty("startTestCluster", party, parties);
     return { type: "quota", party, bytes };
   });
   return [...rules.map((rule: TestRule): ProposedChange => ({ ...rule, type: "rule" })), ...ofQuotas];

@@ -2,11 +2,13 @@
  * `quorate/client` for browsers: the same API as for Node, without files. The client itself checks every MAC and counts
  * the quorum.
  */
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
 
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
 import { portableCrypto } from "../protocol/crypto/portable.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
-import { checkOptions, type Known } from "./base/options.ts";
+import { type Fields, Signature } from "./base/entrance.ts";
+import { DATA, FLAG, FUNCTION } from "./base/kinds.ts";
 import type { Kv } from "./kv/kv.ts";
 import {
   type ConnectionOptions,
@@ -31,7 +33,9 @@ interface Parsed extends Addresses {
   readonly identity: Identity;
 }
 
-const OWN: Known<Parsed> = { cluster: true, identity: true, secure: true, url: true };
+const OWN: Fields<Parsed> = { cluster: DATA, identity: DATA, secure: FLAG, url: FUNCTION };
+const CONNECT = Signature.ofOptions("connect", { ...KV_OPTIONS, ...OWN }, ["cluster", "identity"]);
+const CONNECT_SERVICE = Signature.ofOptions("connectService", { ...SERVICE_OPTIONS, ...OWN }, ["cluster", "identity"]);
 
 /** Options of `connectService()` in browsers. */
 export interface ConnectServiceOptions extends ServiceConnectionOptions, Parsed {}
@@ -44,7 +48,7 @@ export interface ConnectOptions<T> extends ConnectionOptions<T>, Parsed {}
  * @throws QuorateError CONFIG_INVALID, QUORUM_UNAVAILABLE, CLUSTER_MISMATCH, REFUSED, ABORTED
  */
 export async function connect<T = string>(options: ConnectOptions<T>): Promise<Kv<T>> {
-  checkOptions("connect", options, { ...KV_OPTIONS, ...OWN });
+  [options] = CONNECT.admit<[typeof options]>(arguments);
   return open({ ...options, ...endsOf(options) });
 }
 
@@ -53,7 +57,7 @@ export async function connect<T = string>(options: ConnectOptions<T>): Promise<K
  * @throws QuorateError: the errors of `connect`
  */
 export async function connectService(options: ConnectServiceOptions): Promise<ServiceProxy> {
-  checkOptions("connectService", options, { ...SERVICE_OPTIONS, ...OWN });
+  [options] = CONNECT_SERVICE.admit<[typeof options]>(arguments);
   return openService({ ...options, ...endsOf(options) });
 }
 

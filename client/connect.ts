@@ -1,11 +1,14 @@
 /** `connect()` and related functions for Node. They read the cluster file and the client's keys. */
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
+
 import { channel } from "node:diagnostics_channel";
 import { dirname, join } from "node:path";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
-import { checkOptions, checkSurplus, invalidCall, isRecord, type Known, kindOf } from "./base/options.ts";
+import { type Fields, Signature } from "./base/entrance.ts";
+import { FLAG, PATH_OR_DATA, TEXT } from "./base/kinds.ts";
 import type { ViewStore } from "./connections/view-follower.ts";
 import { readClusterFile, readIdentityFile, readOrCreateKeyFile } from "./files/identity-file.ts";
 import { requireViewFile, viewFile, viewFilesBeside } from "./files/view-file.ts";
@@ -26,7 +29,7 @@ interface Files {
   /** The cluster file that `kv init` wrote: its path, or its parsed content. */
   readonly cluster: string | ClusterFile;
   /** The path of the client's key file, or the keys themselves. Defaults to `client.key` next to the cluster file. */
-  readonly identity?: string | Identity | undefined;
+  readonly identity?: string | Identity;
   /**
    * The file in which the client keeps the views that it has verified, instead of `views`. If `cluster` is a path, the
    * default is `cluster.json.views` next to it, which `kv` uses too.
@@ -38,7 +41,14 @@ interface Files {
 
 const CALLS = channel("quorate:call");
 
-export const FILE_OPTIONS: Known<Files> = { cluster: true, identity: true, viewFile: true, secure: true };
+export const FILE_OPTIONS: Fields<Files> = {
+  cluster: PATH_OR_DATA,
+  identity: PATH_OR_DATA,
+  viewFile: TEXT,
+  secure: FLAG,
+};
+const CONNECT = Signature.ofOptions("connect", { ...KV_OPTIONS, ...FILE_OPTIONS }, ["cluster"]);
+const CONNECT_SERVICE = Signature.ofOptions("connectService", { ...SERVICE_OPTIONS, ...FILE_OPTIONS }, ["cluster"]);
 
 /** Options of `connectService()`. */
 export interface ConnectServiceOptions extends ServiceConnectionOptions, Files {}
@@ -61,9 +71,7 @@ export interface ConnectOptions<T> extends ConnectionOptions<T>, Files {}
  * ```
  */
 export async function connect<T = string>(options: ConnectOptions<T>): Promise<Kv<T>> {
-  // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
-  checkSurplus("connect", arguments[1], "put all options into one object");
-  checkOptions("connect", options, { ...KV_OPTIONS, ...FILE_OPTIONS });
+  [options] = CONNECT.admit<[typeof options]>(arguments);
   const keyFile = (path: string): Promise<Identity> => readOrCreateKeyFile(path, newIdentity);
   return open({ ...options, ...(await endsOf(options)), keyFile, trace: CALLS });
 }
@@ -80,7 +88,7 @@ export async function connect<T = string>(options: ConnectOptions<T>): Promise<K
  * ```
  */
 export async function connectService(options: ConnectServiceOptions): Promise<ServiceProxy> {
-  checkOptions("connectService", options, { ...SERVICE_OPTIONS, ...FILE_OPTIONS });
+  [options] = CONNECT_SERVICE.admit<[typeof options]>(arguments);
   return openService({ ...options, ...(await endsOf(options)) });
 }
 
@@ -93,10 +101,6 @@ function viewsFor({ cluster, views, viewFile: keptIn }: ConnectServiceOptions): 
 
 export async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pick<ServiceConnectionOptions, "views">> {
   const { cluster, identity, transport, secure } = options;
-  if (typeof cluster !== "string" && !isRecord(cluster))
-    throw invalidCall("connect", `expects the path or the content of cluster.json as cluster, not ${kindOf(cluster)}`);
-  // It may come from a failed lookup, and the default key has all rights.
-  if (identity === null) throw invalidCall("connect", "got null as identity; omit it to use client.key");
   const path = typeof cluster === "string" ? cluster : null;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
   const keys = identity ?? (path === null ? undefined : join(dirname(path), "client.key"));

@@ -4,11 +4,11 @@ import { QuorateError } from "../protocol/base/errors.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import type { Identity } from "../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
-import { timeoutOf } from "./base/arguments.ts";
 import { systemClock } from "./base/clock.ts";
 import { type Codec, utf8 } from "./base/codecs.ts";
+import type { Fields } from "./base/entrance.ts";
+import { CODEC, CONSISTENCY, DURATION, FLAG, FUNCTION, OBJECT } from "./base/kinds.ts";
 import type { Consistency } from "./base/kv-types.ts";
-import type { Known } from "./base/options.ts";
 import type { Clock, Transport } from "./base/ports.ts";
 import type { TraceChannel } from "./base/tracing.ts";
 import type { ViewStore } from "./connections/view-follower.ts";
@@ -67,19 +67,17 @@ export interface ConnectionOptions<T> extends ServiceConnectionOptions {
   readonly orderedReads?: boolean | undefined;
 }
 
-export const SERVICE_OPTIONS: Known<ServiceConnectionOptions> = {
-  timeoutMs: true,
-  connectTimeoutMs: true,
-  signed: true,
-  consistency: true,
-  views: true,
-  onWrongAnswer: true,
-  signal: true,
-  transport: true,
-  clock: true,
-  sessionNumbers: true,
+export const SERVICE_OPTIONS: Fields<ServiceConnectionOptions> = {
+  connectTimeoutMs: DURATION,
+  signed: FLAG,
+  consistency: CONSISTENCY,
+  views: OBJECT,
+  onWrongAnswer: FUNCTION,
+  transport: OBJECT,
+  clock: OBJECT,
+  sessionNumbers: OBJECT,
 };
-export const KV_OPTIONS: Known<ConnectionOptions<unknown>> = { ...SERVICE_OPTIONS, codec: true, orderedReads: true };
+export const KV_OPTIONS: Fields<ConnectionOptions<unknown>> = { ...SERVICE_OPTIONS, codec: CODEC, orderedReads: FLAG };
 
 export interface Ends {
   readonly cluster: ClusterFile;
@@ -97,9 +95,7 @@ export interface Ends {
 export async function openService(options: ServiceConnectionOptions & Ends): Promise<ServiceProxy> {
   const { timeoutMs = TIMEOUT_MS, signal, consistency = "linearizable" } = options;
   const { clock = systemClock(), connectTimeoutMs = timeoutMs } = options;
-  if (timeoutOf(timeoutMs) <= 0) throw new QuorateError("INVALID_ARGUMENT", "timeoutMs must be greater than 0");
-  if (typeof connectTimeoutMs !== "number" || !(connectTimeoutMs > 0))
-    throw new QuorateError("INVALID_ARGUMENT", "connectTimeoutMs must be a number greater than 0");
+  if (timeoutMs <= 0) throw new QuorateError("INVALID_ARGUMENT", "timeoutMs must be greater than 0");
   const session = await openSession({ ...options, clock });
   try {
     await session.ready({ timeoutMs: connectTimeoutMs, signal, ...(consistency === "local" ? { need: 1 } : {}) });

@@ -19,6 +19,7 @@ export interface AdminSessionOptions {
   readonly transport: Transport;
   readonly clock?: Clock | undefined;
   readonly timeoutMs?: number | undefined;
+  readonly connectTimeoutMs?: number | undefined;
   readonly sessionNumbers?: SessionNumbers | undefined;
   readonly views?: ViewStore | undefined;
 }
@@ -48,7 +49,7 @@ export async function openAdminSession(
   const { clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
   const session = await openSession({ ...options, clock, identity, administers: true });
   try {
-    await session.ready({ timeoutMs });
+    await session.ready({ timeoutMs: options.connectTimeoutMs ?? timeoutMs });
     if (!suffices?.(session.chain.newest)) await followToNewest(session, timeoutMs);
     requireKeys?.(session.chain.newest);
     return { session, clock, timeoutMs };

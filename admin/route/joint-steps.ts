@@ -3,13 +3,12 @@
  * "Joint writes").
  */
 
-import { boundOf, isPermanent, numberOf } from "../../client/base/arguments.ts";
+import { boundOf, isPermanent } from "../../client/base/arguments.ts";
 import { bytes, type Codec, utf8 } from "../../client/base/codecs.ts";
 import type { Key } from "../../client/base/kv-types.ts";
-import { deleteRangeCommand } from "../../client/commands/deletion-bounds.ts";
+import { deleteRangeCommand } from "../../client/commands/ranges.ts";
 import { Scope } from "../../client/commands/scope.ts";
 import type { Condition, Operation } from "../../client/commands/txn-types.ts";
-import { checkOperation } from "../../client/kv/kv-options.ts";
 import { comparisonOf } from "../../client/kv/transaction.ts";
 import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -63,7 +62,7 @@ const scope = new Scope(TEXT_OR_BYTES);
  * @throws QuorateError INVALID_ARGUMENT, KEY_EMPTY, KEY_TOO_LARGE, TXN_TOO_LARGE
  */
 export function jointStep(change: JointChange, present?: Present | null, level: number = SINCE.rules): Step {
-  if (change.type === "compact") return encodeStep("apply", { type: "compact", revision: numberOf(change.revision) });
+  if (change.type === "compact") return encodeStep("apply", { type: "compact", revision: Number(change.revision) });
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
   const pinned = operations.map(rangeOf);
@@ -130,7 +129,6 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
     return setting(RULE_PREFIX + latin1(boundOf(prefix)), kind && ruleValue({ kind, shared }));
   }
   return change.do.map((operation) => {
-    checkOperation(operation);
     if (operation.type === "delete") return { type: "delete", key: scope.key(operation.key) };
     if (operation.type === "deleteRange") return deleteRangeCommand(scope, operation);
     if (operation.type === "put" && isPermanent(operation))

@@ -43,7 +43,6 @@ import {
   signSteps,
 } from "./draft.ts";
 import { closed, Finisher, type FinishParts, givesSeat, requireReadyTime, requireReleases } from "./finish.ts";
-import { checkChange } from "./options.ts";
 import { endsAccess, OWN_REVOCATION } from "./own-access.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
 
@@ -172,7 +171,6 @@ export class Route {
     // With a threshold of 1, no proposal is pending. A signer would have to sign the question for the number too.
     const isAlone = brief && this.view.administratorThreshold === 1 && this.voters.every(isIdentity);
     if (isAlone && typeof source !== "function" && isRoutine(source) && source.type !== "moveLeader") {
-      checkChange(source);
       const highest = await readHighest(this.session, { crypto, keys: this.voters }, options);
       const { chain, clusterMs: nowMs } = this.session;
       const draft = routineDraft(crypto, source, { chain, nowMs, highest }, options);
@@ -181,7 +179,6 @@ export class Route {
     // The survey comes first: a change that is executed while `source` reads must conflict with this one.
     const survey = await Survey.take(this.parts, options);
     const change = typeof source === "function" ? await source(this.view) : source;
-    checkChange(change);
     const context = { view: this.view, level: survey.level, names: survey.names, isOpen: this.#isOpenCluster };
     let steps = stepsOf(crypto, change, context);
     // The first pass has shown which keys a joint write must compare.

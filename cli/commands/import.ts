@@ -219,14 +219,14 @@ async function fileCopy(
   return async (kv, arrival) => {
     const { expectRevision: onEtcdRevision, deletesHistory, note, omit } = arrival;
     const target: ImportTarget = {
-      put: (key, value, own) =>
+      put: (key, value, { lease: _, ...own } = {}) =>
         kv
-          .put(key, value, { ...own, ...expiryOf(options), ttl: own?.ttl ?? options.ttl })
+          .put(key, value, { ...own, ...expiryOf(options), ttl: own.ttl ?? options.ttl })
           .catch(async (error: unknown) => {
             // An append rule forbids the rewrite, so an interrupted import could otherwise never be completed.
             const stored =
               hasCode(error, "NOT_PERMITTED") &&
-              (own?.ttl ?? options.ttl) === undefined &&
+              (own.ttl ?? options.ttl) === undefined &&
               (await kv.get(key, { timeLeft: true }).catch(() => null));
             if (!stored || stored.timeLeftMs !== null || !sameBytes(stored.value, value)) throw error;
           }),

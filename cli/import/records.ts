@@ -11,6 +11,7 @@ import type { PutOptions } from "../../client/base/kv-types.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { BytesKv } from "../cluster/session.ts";
+import { expiryOf } from "../input/expiry.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import type { Progress } from "../terminal/progress.ts";
@@ -143,7 +144,7 @@ class PutWindow {
           unknown = null;
           this.repeated += 1;
         }
-        await this.#target.put(record.key, record.value, { lease: record.lease, ttl: record.ttl });
+        await this.#target.put(record.key, record.value, expiryOf(record));
         return;
       } catch (error) {
         if (await awaitsHistory(error)) attempt--;

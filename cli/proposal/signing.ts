@@ -12,7 +12,6 @@ import {
   routineDraft,
   signSteps,
 } from "../../admin/route/draft.ts";
-import { checkChange } from "../../admin/route/options.ts";
 import type { Applied, ChangeSource, Route } from "../../admin/route/route.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -76,7 +75,6 @@ export async function signChange(command: Command, submission: Submission): Prom
     areAdministrators(chain.newest, keys)
   ) {
     // So an offline key can begin a change. The next signer sees the online review.
-    checkChange(change);
     const nowMs = await clusterTimeMs(command, command.options);
     const draft = routineDraft(nodeCrypto, change, { chain, nowMs, highest: 0 }, { validMs });
     await withDialogue(command, words, (options) => consent(draft, options));

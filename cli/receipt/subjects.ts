@@ -60,9 +60,7 @@ function executed(
 }
 
 function keysOf(operation: Exclude<Operation<Uint8Array>, { type: "txn" }>): Keys {
-  if ("key" in operation) return operation.key;
-  const { prefix, from, to } = operation;
-  return { prefix, from, to };
+  return "key" in operation ? operation.key : operation;
 }
 
 function writtenBy(txn: NestedTxn<Uint8Array>, committed: Committed): Keys[] {

@@ -11,13 +11,13 @@
  * ```
  */
 import { InvalidArgumentError } from "commander";
-import { checkExpiry } from "../../client/base/arguments.ts";
 import type { ExpiryOptions, Key } from "../../client/base/kv-types.ts";
 import type { Condition, NestedTxn, Operation, Relation } from "../../client/commands/txn-types.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RELATIONS } from "../../protocol/store/store-commands.ts";
 import { parseTtl } from "../input/durations.ts";
+import { expiryOf } from "../input/expiry.ts";
 import { LineError, part } from "../input/jsonl.ts";
 import { checkKey, checkValue, prefixToDelete } from "../input/keys.ts";
 import { CommandExit } from "../terminal/exit.ts";
@@ -197,13 +197,9 @@ function flagIn(fields: Fields, name: string): boolean {
 }
 
 function expiryIn(fields: Fields): ExpiryOptions {
-  const expiry = {
-    lease: leaseIn(fields.lease),
-    ttl: ttlIn(fields.ttl),
-    keepTtl: flagIn(fields, "keepTtl") || undefined,
-  };
-  checkExpiry(expiry);
-  return expiry;
+  const [lease, ttl] = [leaseIn(fields.lease), ttlIn(fields.ttl)];
+  if (lease !== undefined && ttl !== undefined) throw new LineError("specify either ttl or lease");
+  return expiryOf({ lease, ttl, keepTtl: flagIn(fields, "keepTtl") || undefined });
 }
 
 function ttlIn(value: unknown): number | undefined {

@@ -1,12 +1,9 @@
-/**
- * Validates callers' arguments and converts them for commands. An invalid argument must fail here with an error code,
- * because in a request it would make the replicas close the connection.
- */
-import { fromHex, isBytes } from "../../protocol/base/bytes.ts";
+/** Converts the arguments that the entrance has admitted (entrance.ts) for commands. */
+import { fromHex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { KEY_BYTES_MAX, LEASE_SECONDS_MAX, LEASE_SECONDS_MIN, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { textBytes } from "./codecs.ts";
-import type { ExpiryOptions, Key } from "./kv-types.ts";
+import type { ExpiryOptions, Key, PutOptions } from "./kv-types.ts";
 import type { LeaseId } from "./lease.ts";
 
 export function keyOf(key: Key): Uint8Array {
@@ -17,9 +14,6 @@ export function keyOf(key: Key): Uint8Array {
 
 /** Unlike a key, the bound of a range may be empty. */
 export function boundOf(key: Key): Uint8Array {
-  if (typeof key !== "string" && !isBytes(key)) {
-    throw new QuorateError("INVALID_ARGUMENT", `a key must be a string or a Uint8Array, not ${typeof key}`);
-  }
   return keyBytesOf(typeof key === "string" ? textBytes(key, "the key") : key);
 }
 
@@ -41,86 +35,39 @@ export function valueBytes(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Infinity means no timeout. With 0 or less the call times out at once. */
-export function timeoutOf(timeoutMs: number): number {
-  if (typeof timeoutMs === "number" && !Number.isNaN(timeoutMs)) return timeoutMs;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `timeoutMs must be a number of milliseconds, not ${JSON.stringify(timeoutMs)}`,
-  );
-}
-
 /** Infinity and undefined mean no deadline. */
 export function deadlineOf(deadlineMs: number | undefined): number | undefined {
   if (deadlineMs === undefined || deadlineMs === Number.POSITIVE_INFINITY) return undefined;
   // In a request, 0 means no deadline.
-  if (Number.isSafeInteger(Math.floor(deadlineMs))) return Math.floor(deadlineMs) || 1;
-  const example = "such as Date.now() + 5_000";
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `deadlineMs must be a time in milliseconds, ${example}, not ${deadlineMs}`,
-  );
-}
-
-export function countOf(count: number, name: string): number {
-  if (count === Number.POSITIVE_INFINITY || (Number.isSafeInteger(count) && count >= 0)) return count;
-  throw new QuorateError("INVALID_ARGUMENT", `${name} must be a non-negative integer, not ${JSON.stringify(count)}`);
+  return Math.floor(deadlineMs) || 1;
 }
 
 /** Returns the required revision, 0 if the key must be absent, or null for no condition. */
-export function conditionOf(options: {
-  readonly ifRevision?: bigint | undefined;
-  readonly ifAbsent?: true | undefined;
-}): number | null {
-  const { ifRevision, ifAbsent } = options;
-  if (ifRevision === undefined) return ifAbsent ? 0 : null;
-  if (ifAbsent) throw new QuorateError("INVALID_ARGUMENT", "specify either ifRevision or ifAbsent");
-  return numberOf(ifRevision);
-}
-
-export function numberOf(revision: bigint): number {
-  if (typeof revision === "bigint" && revision >= 0n && revision <= BigInt(Number.MAX_SAFE_INTEGER)) {
-    return Number(revision);
-  }
-  throw new QuorateError("INVALID_ARGUMENT", "a revision must be a non-negative bigint, such as 17n");
+export function conditionOf({
+  ifRevision,
+  ifAbsent,
+}: Pick<PutOptions, "ifRevision"> & { readonly ifAbsent?: boolean | undefined }): number | null {
+  if (ifAbsent && ifRevision) throw new QuorateError("INVALID_ARGUMENT", "specify either ifRevision or ifAbsent");
+  return ifAbsent ? 0 : ifRevision === undefined ? null : Number(ifRevision);
 }
 
 /** 0 means the newest revision. */
 export function readRevisionOf(revision: bigint | undefined): number {
-  if (revision === undefined) return 0;
-  if (revision === 0n) throw new QuorateError("INVALID_ARGUMENT", "the first revision that can be read is 1n");
-  return numberOf(revision);
+  return Number(revision ?? 0);
 }
-
-const LEASE_ID = /^[0-9a-f]{16}$/;
 
 export function leaseIdOf(lease: LeaseId | { readonly id: LeaseId }): Uint8Array {
-  const id = typeof lease === "string" ? lease : lease?.id;
-  if (typeof id === "string" && LEASE_ID.test(id)) return fromHex(id);
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    "a lease must be the result of kv.lease(), or an id of 16 hexadecimal digits",
-  );
-}
-
-export function secondsOf(seconds: number): number {
-  if (Number.isSafeInteger(seconds) && seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
-  const message = `a lease's TTL must be a whole number of seconds from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX}, not ${seconds}`;
-  throw new QuorateError("INVALID_ARGUMENT", message);
-}
-
-export function checkExpiry({ ttl, lease, keepTtl }: ExpiryOptions): void {
-  if (keepTtl !== undefined && typeof keepTtl !== "boolean") {
-    throw new QuorateError("INVALID_ARGUMENT", `keepTtl must be true or false, not ${typeof keepTtl}`);
-  }
-  if (ttl === undefined) return;
-  if (lease !== undefined) throw new QuorateError("INVALID_ARGUMENT", "specify either ttl or lease");
-  secondsOf(ttl);
+  return fromHex(typeof lease === "string" ? lease : lease.id);
 }
 
 /** Whether a write is an ordinary one, which makes the key permanent. */
 export function isPermanent({ ttl, lease, keepTtl = false }: ExpiryOptions): boolean {
   return ttl === undefined && lease === undefined && keepTtl === false;
+}
+
+/** A key that is read and written again keeps its TTL or lease, unless the write says otherwise. */
+export function keptByDefault(expiry: ExpiryOptions): ExpiryOptions {
+  return (expiry.ttl ?? expiry.lease ?? expiry.keepTtl) === undefined ? { keepTtl: true } : expiry;
 }
 
 /**

@@ -2,10 +2,16 @@
 
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { optionsOf, Signature } from "./entrance.ts";
 import { findDropped, findLoss } from "./json-loss.ts";
 import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
-import { checkOptions } from "./options.ts";
+import { FLAG, kind, orNone } from "./kinds.ts";
 import { sameValue } from "./same-value.ts";
+
+const JSON_CALL = new Signature("json", {
+  schema: orNone(kind("a schema, such as one of zod,", (value) => "~standard" in Object(value))),
+  options: optionsOf({ checkRoundTrip: FLAG }),
+});
 
 /** Turns values into bytes and back. */
 export interface Codec<T> {
@@ -105,8 +111,8 @@ export function json<T>(
   // biome-ignore lint/complexity/noBannedTypes: `Object` admits the index that `schemas.map(json)` passes.
   options?: { readonly checkRoundTrip?: boolean | undefined } & Object,
 ): Codec<T> {
-  if (options !== undefined && typeof options !== "number")
-    checkOptions<object>("json", options, { checkRoundTrip: true });
+  // biome-ignore lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
+  [schema, options] = JSON_CALL.admit<[typeof schema, typeof options]>(arguments);
   const checked = (value: unknown, code: "INVALID_ARGUMENT" | "DECODE_FAILED"): T => {
     if (!schema) return value as T;
     const result = schema["~standard"].validate(value);

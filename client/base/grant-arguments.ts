@@ -25,8 +25,6 @@ export function grantBody({ keys, read = [], write = [], expiresMs }: GivenGrant
       "INVALID_ARGUMENT",
       "expiresMs must be a time in milliseconds since 1970; omit it for no expiry",
     );
-  if (!Array.isArray(read) || !Array.isArray(write))
-    throw new QuorateError("INVALID_ARGUMENT", "read and write must be arrays of prefixes");
   if (keys.length !== PUBLIC_KEYS_BYTES) {
     throw new QuorateError(
       "INVALID_ARGUMENT",

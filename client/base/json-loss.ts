@@ -1,5 +1,5 @@
 /** Finds what JSON or a schema would drop or replace without an error, such as a Map, NaN or an unknown field. */
-import { isRecord, kindOf } from "./options.ts";
+import { isRecord, kindOf } from "./kinds.ts";
 
 export interface Loss {
   /** From the value down to the field. */

@@ -1,5 +1,5 @@
 /** Reads and writes JSON without rounding its numbers. */
-import { isRecord } from "./options.ts";
+import { isRecord } from "./kinds.ts";
 
 interface RawJson {
   readonly rawJSON: string;

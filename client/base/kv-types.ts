@@ -33,7 +33,7 @@ export interface WriteOptions extends CallOptions {
 /** When a written key is deleted. A write without any of these options makes the key permanent. */
 export interface ExpiryOptions {
   /** Attaches the key to this lease, so it is deleted when the lease ends. Not together with `ttl`. */
-  readonly lease?: Lease | LeaseId | undefined;
+  readonly lease?: Lease | LeaseId;
   /**
    * Deletes the key this many seconds (at least 5) after the call, even if this client is gone; at most `ttl` / 32 + 2
    * seconds later. Keys with nearly equal expiry share a lease that nobody renews.
@@ -52,7 +52,10 @@ export interface UpdateOptions extends CallOptions, ExpiryOptions {}
 
 /** Options of `Kv.put`. */
 export interface PutOptions extends WriteOptions, ExpiryOptions {
-  /** Write only if the key has this modRevision; 0n means absent. */
+  /**
+   * Write only if the key has this modRevision. 0n and undefined mean that the key must not exist, so you can pass
+   * `entry?.modRevision`. For a write without a condition, leave the option out.
+   */
   readonly ifRevision?: bigint | undefined;
   /** Write only if the key is absent. */
   readonly ifAbsent?: true | undefined;
@@ -60,14 +63,14 @@ export interface PutOptions extends WriteOptions, ExpiryOptions {
 
 /** Options of `Kv.delete`. */
 export interface DeleteOptions extends WriteOptions {
-  /** Delete only if the key has this modRevision. */
+  /** Delete only if the key has this modRevision. With 0n or undefined, an existing key is a conflict. */
   readonly ifRevision?: bigint | undefined;
 }
 
 /** Options of `Kv.cas`. */
 export interface CasOptions<T> extends WriteOptions, ExpiryOptions {
-  /** The modRevision that the key must have, or "absent". */
-  readonly expect: bigint | "absent";
+  /** The modRevision that the key must have. "absent" and undefined mean that it must not exist. */
+  readonly expect: bigint | "absent" | undefined;
   /** The value to write. */
   readonly value: T;
 }
@@ -232,7 +235,7 @@ export type Swap = { readonly swapped: boolean; readonly revision: bigint };
  */
 export interface Bounds {
   /** Use either `prefix`, or `from` and `to`. */
-  readonly prefix?: Key | undefined;
+  readonly prefix?: Key;
   /** The range begins with this key. */
   readonly from?: Key | undefined;
   /** The range ends before this key. */
@@ -268,7 +271,7 @@ export interface PageOptions extends RangeOptions, EntryOptions {
 /** Options of `Kv.list`. */
 export interface ListOptions extends PastOptions, EntryOptions {
   /** List the children of this prefix, which usually ends with the delimiter. By default the top level. */
-  readonly prefix?: Key | undefined;
+  readonly prefix?: Key;
   /** Separates the levels of a key; "/" by default. */
   readonly delimiter?: Key | undefined;
   /** The maximum number of children. By default there is no limit. */
@@ -323,7 +326,7 @@ export interface RevokeOptions extends WriteOptions {
    * End the lease only if it belongs to the client with this id, as `Kv.leases` shows it. This is the only way to
    * revoke a lease whose id another client has chosen, for example through the etcd API.
    */
-  readonly owner?: string | undefined;
+  readonly owner?: string;
 }
 
 /** Options of `Kv.count`. */

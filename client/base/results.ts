@@ -97,8 +97,15 @@ export function expected<T extends StoreResult["type"]>(type: T): (result: Store
   return (result) => requireResult(type, result);
 }
 
-export function writtenOf(result: StoreResult): Written {
-  if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
+/** An undefined `ifRevision` may have been meant as no condition, so the message says what it means. */
+function conflictOf({ modRevision }: StoreResultOf<"conflict">, command?: StoreCommand): ConflictError {
+  if (!command || !("ifRevision" in command) || command.ifRevision !== 0) return new ConflictError(BigInt(modRevision));
+  const why = `ifAbsent, and an ifRevision that is undefined or 0n, mean that the key must not exist`;
+  return new ConflictError(BigInt(modRevision), `the condition failed: ${why}, but it is at revision ${modRevision}`);
+}
+
+export function writtenOf(result: StoreResult, command?: StoreCommand): Written {
+  if (result.type === "conflict") throw conflictOf(result, command);
   if (result.type !== "written") throw refusal(result);
   // Not `asResult`, whose copy would cost a batched put 1% more.
   const written = new JsonForm() as JsonForm & Record<keyof Written, bigint>;
@@ -108,8 +115,8 @@ export function writtenOf(result: StoreResult): Written {
   return written;
 }
 
-export function deletedOf(result: StoreResult): Deleted {
-  if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
+export function deletedOf(result: StoreResult, command?: StoreCommand): Deleted {
+  if (result.type === "conflict") throw conflictOf(result, command);
   if (result.type !== "deleted" && result.type !== "absent") throw refusal(result);
   return asResult({ deleted: result.type === "deleted", revision: BigInt(result.revision) });
 }

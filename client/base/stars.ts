@@ -1,6 +1,7 @@
 /** Refuses a rule's or grant's prefix that looks like a glob: a rule on `names/*` would protect nothing. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { KEY, type Kind, listOf } from "./kinds.ts";
 import type { Key } from "./kv-types.ts";
 
 /**
@@ -15,3 +16,9 @@ export function refuseStars(lists: readonly (readonly Key[] | undefined)[], lite
     throw new QuorateError("INVALID_ARGUMENT", `the * in the prefix ${JSON.stringify(prefix)} is no wildcard; ${todo}`);
   }
 }
+
+export const PREFIXES: Kind = (value, ...place) => {
+  const prefixes = listOf(KEY)(value, ...place) as Key[];
+  refuseStars([prefixes]);
+  return prefixes;
+};

@@ -8,11 +8,11 @@
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
-import { countOf, numberOf, timeoutOf } from "../base/arguments.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
+import { CALL_OPTIONS, guardAsync, guardSync } from "../base/entrance.ts";
+import { FUNCTION, REVISION, TEXT } from "../base/kinds.ts";
 import type { CallOptions, Entry, InvalidEntry } from "../base/kv-types.ts";
-import { CALL, checkOptions, invalidCall, kindOf } from "../base/options.ts";
 import { levelTooLow } from "../base/results.ts";
 import { quoted } from "../base/text.ts";
 import { emitWarning } from "../base/warning.ts";
@@ -124,7 +124,6 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
 
   /** Returns the entry, or null if the key is absent, invalid or outside the range. Do not modify the value. */
   get(key: string): Entry<T> | null {
-    if (typeof key !== "string") throw invalidCall("cache.get", `expects a string, not ${kindOf(key)}`);
     return this.#held.get(key)?.entry ?? null;
   }
 
@@ -160,16 +159,15 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
    * @throws QuorateError TIMEOUT, ABORTED, and the cache's `error`
    */
   async waitFor(revision: bigint, options: CallOptions = {}): Promise<void> {
-    checkOptions("waitFor", options, CALL);
     return this.#reach(revision, options, ASK_AFTER_MS);
   }
 
   async #reach(revision: bigint, options: CallOptions, askAfterMs: number): Promise<void> {
-    const wanted = numberOf(revision);
+    const wanted = Number(revision);
     const { clock, service } = this.#commands;
     const { signal, timeoutMs = service.polling.timeoutMs } = options;
     const sinceMs = clock.monotonicMs();
-    const timeoutAt = sinceMs + timeoutOf(timeoutMs);
+    const timeoutAt = sinceMs + timeoutMs;
     for (let askAt = sinceMs + askAfterMs; ;) {
       this.#ended.signal.throwIfAborted();
       if (this.#revision >= wanted) return;
@@ -210,7 +208,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
 
   #newContents(): Contents<T> {
     const { stamps, owner, onInvalid = this.#warn, maxBytes = MAX_BYTES } = this.#options;
-    return new Contents(this.#scope, { stamps, owner, onInvalid }, countOf(maxBytes, "maxBytes"), this.#owners);
+    return new Contents(this.#scope, { stamps, owner, onInvalid }, maxBytes, this.#owners);
   }
 
   #reader(call: CallOptions): ReturnType<typeof pageReader> {
@@ -365,6 +363,12 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     this.#advance(0, []);
   }
 }
+guardSync(
+  Cache.prototype,
+  { get: { key: TEXT }, onChange: { listener: FUNCTION }, onStale: { listener: FUNCTION } },
+  "cache.",
+);
+guardAsync(Cache.prototype, { waitFor: { revision: REVISION, options: CALL_OPTIONS } }, "cache.");
 
 function tell<A extends unknown[]>(listeners: Iterable<(...values: A) => void>, ...values: A): void {
   const warn = (error: unknown): void => emitWarning(`a listener of a cache has failed: ${error}`);

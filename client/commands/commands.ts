@@ -81,7 +81,7 @@ export class Commands {
           timeoutMs === undefined || again === 0 ? timeoutMs : begunAt + timeoutMs - this.clock.monotonicMs();
         const asked = { timeoutMs: leftMs, deadlineMs, signal, tally };
         try {
-          result = await this.service.invokeOrderedHashed(bytes, asked);
+          result = await this.service.order(bytes, asked);
         } catch (error) {
           result = await this.#resolveRefused(made, error, asked);
         }
@@ -169,13 +169,13 @@ export class Commands {
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
     try {
-      let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+      let result = readResult(await this.service.ask(bytes, submit));
       if (immutable && isRefusal(result)) {
-        result = readResult(await this.service.invokeUnorderedHashed(bytes, { ...submit, immutable: false }));
+        result = readResult(await this.service.ask(bytes, { ...submit, immutable: false }));
       }
       // Try other replicas: an earlier page, and its revision, may have come from a replica that is ahead of this one.
       for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
-        result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+        result = readResult(await this.service.ask(bytes, submit));
       }
       if (consistency !== "local") {
         if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt);
@@ -197,8 +197,8 @@ export class Commands {
    */
   async readPast(options: CallOptions, command: StoreCommandOf<"rangeAt">): Promise<StoreResult> {
     const asked = { ...options, consistency: "linearizable" } as const;
-    const submit = { ...asked, crowdedOut, immutable: command.revision > 0, tally: undefined };
-    const result = readResult(await this.service.invokeUnorderedHashed(encodeStoreCommand(command), submit));
+    const submit = { ...asked, crowdedOut, immutable: command.revision > 0 };
+    const result = readResult(await this.service.ask(encodeStoreCommand(command), submit));
     if (result.type === "pageAt") return result;
     return this.read(
       asked,

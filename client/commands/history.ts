@@ -4,7 +4,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
-import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
+import { readRevisionOf } from "../base/arguments.ts";
 import type { Entry, GetOptions, HistoryOptions, HistoryState, Key, ReadOptions } from "../base/kv-types.ts";
 import { expected, requireResult, unexpected } from "../base/results.ts";
 import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
@@ -23,8 +23,8 @@ export async function* versionsOf<T>(
   options: HistoryOptions,
 ): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined> {
   const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false } = options;
-  let left = countOf(limit, "limit");
-  let below = before === undefined ? 0 : numberOf(before);
+  let left = limit;
+  let below = Number(before ?? 0);
   // No version precedes revision 1, and 0 would mean "from the newest" on the wire.
   if (before !== undefined && below <= 1) return;
   while (left > 0) {

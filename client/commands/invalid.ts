@@ -17,11 +17,9 @@ export interface Undecoded {
 
 const ADVICE = 'pass onInvalid: "skip" or a function to continue';
 
-/** Whether the replicas must send stamps. @throws QuorateError INVALID_ARGUMENT */
+/** Whether the replicas must send stamps. */
 export function needsStamps({ stamps, owner, onInvalid }: EntryOptions): boolean {
-  if (typeof onInvalid === "function") return true;
-  if (onInvalid === undefined || onInvalid === "skip" || onInvalid === "throw") return Boolean(stamps || owner);
-  throw new QuorateError("INVALID_ARGUMENT", 'onInvalid must be "skip", "throw" or a function');
+  return typeof onInvalid === "function" || Boolean(stamps || owner);
 }
 
 /**

@@ -8,7 +8,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { DELIMITER_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import { folderOf } from "../../protocol/store/key-ranges.ts";
-import { boundOf, countOf, textOfKey } from "../base/arguments.ts";
+import { boundOf, textOfKey } from "../base/arguments.ts";
 import type { Child, Entry, KeyEntry, ListOptions, Page, PageOptions } from "../base/kv-types.ts";
 import type { Commands } from "./commands.ts";
 import { type Folders, pageDecoder, pageReader } from "./ranges.ts";
@@ -25,7 +25,7 @@ export async function* listChildren<T>(
   const prefix = boundOf(given);
   const delimiter = latin1(boundOf(separator));
   if (delimiter === "") throw new QuorateError("INVALID_ARGUMENT", "the delimiter is empty; use range() for all keys");
-  let left = countOf(limit, "limit");
+  let left = limit;
   const read = pageReader(commands, scope, options);
   const decode = pageDecoder(commands, scope, options);
   const to = prefixEndBytes(prefix) ?? undefined;

@@ -8,8 +8,9 @@ import { asResult } from "../../protocol/base/json-form.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { ResultOf } from "../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
-import { AT, boundOf, continuationKey, countOf, readRevisionOf } from "../base/arguments.ts";
+import { AT, continuationKey, readRevisionOf } from "../base/arguments.ts";
 import type {
+  Bounds,
   CountOptions,
   DeletedRange,
   Entry,
@@ -23,7 +24,6 @@ import type {
 import { expected, refusal, unexpected } from "../base/results.ts";
 import { type Commands, IMMUTABLE, type PagedReadOptions } from "./commands.ts";
 import { type Decoding, entryOf, ownersOf, withWriter } from "./decoding.ts";
-import { deleteRangeCommand } from "./deletion-bounds.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { isBelowLevel, readStamped } from "./stamps.ts";
 import { addTimeLeft } from "./time-left.ts";
@@ -42,7 +42,7 @@ export function pageCommand(
     bounds = scope.after(bounds, at || reverse ? key : new Uint8Array([...key, 0]), reverse);
   }
   const revision = readRevisionOf(options.revision);
-  const page = { ...bounds, limit: Math.min(countOf(limit, "limit"), RANGE_ENTRIES_MAX), reverse, keysOnly };
+  const page = { ...bounds, limit: Math.min(limit, RANGE_ENTRIES_MAX), reverse, keysOnly };
   return revision === 0 ? { type: "range", ...page } : { type: "rangeAt", ...page, revision };
 }
 
@@ -144,8 +144,8 @@ export async function* readRange<T>(
   options: ScanOptions,
 ): AsyncGenerator<KeyEntry | Entry<T>, void, undefined> {
   const { pageSize = 0, limit = Number.POSITIVE_INFINITY, ...rest } = options;
-  let left = countOf(limit, "limit");
-  const size = countOf(pageSize, "pageSize") || RANGE_ENTRIES_MAX;
+  let left = limit;
+  const size = pageSize || RANGE_ENTRIES_MAX;
   const read = pageReader(commands, scope, rest);
   const decode = pageDecoder(commands, scope, rest);
   let continuation: string | undefined;
@@ -193,6 +193,10 @@ export async function countKeys(commands: Commands, scope: Scope<unknown>, optio
   }
 }
 
+export function deleteRangeCommand(scope: Scope<unknown>, bounds: Bounds): StoreCommandOf<"deleteRange"> {
+  return { type: "deleteRange", ...scope.range(bounds) };
+}
+
 export const deletedRangeOf = expected("deletedRange");
 
 /** Sends as many commands as needed, because each deletes a limited number of keys. */
@@ -206,7 +210,7 @@ export async function deletePrefix(
   let deleted = 0;
   let rest: { from?: Uint8Array } = {};
   for (;;) {
-    const command = () => ({ ...deleteRangeCommand(scope, { prefix: boundOf(prefix) }), ...rest });
+    const command = () => ({ ...deleteRangeCommand(scope, { prefix }), ...rest });
     const result = await commands.write(options, command, deletedRangeOf);
     deleted += result.deleted;
     if (result.next === null) return asResult({ deleted, revision: BigInt(result.revision) });

@@ -6,7 +6,7 @@ import { concat, EMPTY, latin1, prefixEndBytes } from "../../protocol/base/bytes
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
-import { boundOf, checkExpiry, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
+import { boundOf, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
 import { type Codec, storedBytes } from "../base/codecs.ts";
 import type { Bounds, Entry, Key, KeyEntry, PutOptions } from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
@@ -40,7 +40,7 @@ export class Scope<T> {
   }
 
   namespace(prefix: Key): Scope<T> {
-    return new Scope(this.codec, new Uint8Array(this.key(prefix)));
+    return new Scope(this.codec, this.key(prefix));
   }
 
   key(key: Key): Uint8Array {
@@ -55,12 +55,9 @@ export class Scope<T> {
     });
   }
 
-  /** Selects all keys if no bounds are given. @throws QuorateError KEY_TOO_LARGE, INVALID_ARGUMENT */
+  /** Selects all keys if no bounds are given. @throws QuorateError KEY_TOO_LARGE */
   range({ prefix, from, to }: Bounds): WireRange {
     if (prefix === undefined) return { from: this.#from(boundOf(from ?? "")), to: this.#to(to) };
-    if (from !== undefined || to !== undefined) {
-      throw new QuorateError("INVALID_ARGUMENT", "specify either prefix, or from and to");
-    }
     const start = boundOf(prefix);
     return { from: this.#from(start), to: prefixEndBytes(concat([this.prefix, start])) };
   }
@@ -115,9 +112,8 @@ export class Scope<T> {
     return new StoredKey(textOfKey(keyBytes), keyBytes, entry);
   }
 
-  /** Validates `ttl` and `keepTtl`, which the caller applies. */
+  /** The caller applies `ttl` and `keepTtl`. */
   put(key: Key, value: T, options: PutOptions): StoreCommandOf<"put"> | StoreCommandOf<"set"> {
-    checkExpiry(options);
     const put = {
       type: "put",
       key: this.key(key),

@@ -3,7 +3,6 @@
  * under its own limits.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { timeoutOf } from "../base/arguments.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
@@ -25,7 +24,7 @@ export class SharedWork<K, R> {
    */
   async join(key: K, { signal, timeoutMs }: CallOptions, work: () => Promise<R>): Promise<R> {
     const { clock, service } = this.#commands;
-    const endsAt = clock.monotonicMs() + timeoutOf(timeoutMs ?? service.polling.timeoutMs);
+    const endsAt = clock.monotonicMs() + (timeoutMs ?? service.polling.timeoutMs);
     if (signal?.aborted) throw withOutcome(aborted(signal), "not-sent");
     for (;;) {
       const running = this.#running.get(key) ?? inBackground(work).finally(() => this.#running.delete(key));

@@ -14,6 +14,8 @@ import {
   type StoreCommandOf,
   type StoreResult,
 } from "../../protocol/store/store-commands.ts";
+import { CALL_OPTIONS, guardAsync } from "../base/entrance.ts";
+import { CLIENT_ID, orNone } from "../base/kinds.ts";
 import type { CallOptions, EntryOptions, Now, ReadOptions, StampOptions } from "../base/kv-types.ts";
 import { atLevel, crowdedOut, readResult, refusal } from "../base/results.ts";
 import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
@@ -114,12 +116,13 @@ export class WriterNames {
     if (writer === null || writer === undefined) return null;
     const known = this.#known.get(writer);
     if (known && performance.now() < known.untilMs) return known.name;
-    const name = await readName(this.#service, writer, { timeoutMs: options.timeoutMs, signal: options.signal });
+    const name = await readName(this.#service, writer, options);
     if (this.#known.size >= NAMES_KEPT_MAX) this.#known.clear();
     this.#known.set(writer, { name, untilMs: performance.now() + NAME_KEPT_MS });
     return name;
   }
 }
+guardAsync(WriterNames.prototype, { of: { writer: orNone(CLIENT_ID), options: CALL_OPTIONS } }, "WriterNames.");
 
 /** Null if the client has no name. */
 export async function readName(
@@ -127,15 +130,8 @@ export async function readName(
   writer: string,
   options: UnorderedOptions,
 ): Promise<string | null> {
-  if (!/^[0-9a-f]{64}$/.test(writer)) {
-    throw new QuorateError("INVALID_ARGUMENT", "a writer must be a client id: 64 lowercase hexadecimal digits");
-  }
   const command = { type: "name", client: fromHex(writer) } as const;
-  const bytes = await service.invokeUnordered(encodeStoreCommand(command), {
-    crowdedOut,
-    tally: undefined,
-    ...options,
-  });
+  const bytes = await service.ask(encodeStoreCommand(command), { crowdedOut, ...options }, true);
   const result = atLevel(command, readResult(bytes));
   if (result.type !== "name") throw refusal(result);
   // Validate the name: it is displayed, and a local read trusts one replica.

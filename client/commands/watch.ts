@@ -5,7 +5,6 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
-import { conditionOf } from "../base/arguments.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { guarded } from "../base/quorum-news.ts";
 import { requireResult, unexpected } from "../base/results.ts";
@@ -52,7 +51,7 @@ export async function* watch<T, O extends WatchOptions>(
   const after =
     fromRevision === undefined
       ? await (begun ? unlessAborted(begun, signal) : newest(commands, range, signal))
-      : before(fromRevision);
+      : Number(fromRevision) - 1;
   const source = new WatchSource(commands, { ranges: [range], puts, deletes, keysOnly, stamps }, after);
   const end = (error: unknown): void => source.end(error);
   const forget = onAbort(signal, () => end(aborted(signal)));
@@ -164,19 +163,10 @@ export async function* watchRevisions<T, O extends WatchOptions>(
   }
 }
 
-function rangeOf(scope: Scope<unknown>, { key, prefix, from, to }: WatchOptions) {
-  if (key === undefined) return scope.range({ prefix, from, to });
-  if (prefix !== undefined || from !== undefined || to !== undefined) {
-    throw new QuorateError("INVALID_ARGUMENT", "specify either key, or prefix, or from and to");
-  }
+function rangeOf(scope: Scope<unknown>, { key, ...bounds }: WatchOptions) {
+  if (key === undefined) return scope.range(bounds);
   const only = scope.key(key);
   return { from: only, to: bytesOf(rangeOfKey(latin1(only)).to ?? "") };
-}
-
-function before(fromRevision: bigint): number {
-  const first = conditionOf({ ifRevision: fromRevision }) ?? 0;
-  if (first === 0) throw new QuorateError("INVALID_ARGUMENT", "fromRevision must be at least 1n");
-  return first - 1;
 }
 
 const LINEARIZABLE = { consistency: "linearizable" } as const;

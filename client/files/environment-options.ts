@@ -5,8 +5,12 @@ import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { keysFrom } from "../../protocol/config/node-keys.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import { Signature } from "../base/entrance.ts";
+import { OBJECT } from "../base/kinds.ts";
 import { refuseReplicaKeys } from "./identity-file.ts";
 import { findEmptyVariable, readContentVariable } from "./variable-files.ts";
+
+const FROM_ENVIRONMENT = new Signature("optionsFromEnvironment", { env: OBJECT });
 
 /** The options of `connect()` that `optionsFromEnvironment()` returns. */
 export interface EnvironmentOptions {
@@ -31,6 +35,7 @@ export interface EnvironmentOptions {
 export function optionsFromEnvironment(
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): EnvironmentOptions {
+  FROM_ENVIRONMENT.admit([env]);
   for (const name of ["KV_CLUSTER", "KV_IDENTITY"]) {
     const empty = findEmptyVariable(env, name);
     if (empty) throw new QuorateError("CONFIG_INVALID", `${empty} is empty; set it, or unset it to use the default`);

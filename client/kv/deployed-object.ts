@@ -1,5 +1,11 @@
 /** Turns the keys of a deployed configuration file back into its object. */
 import { DeployedSettings, type Level } from "../../protocol/config/deployed-settings.ts";
+import { Signature } from "../base/entrance.ts";
+import { objectWith } from "../base/kinds.ts";
+
+const DEPLOYED_OBJECT = new Signature("deployedObject", {
+  entries: objectWith("a cache or an array", Symbol.iterator),
+});
 
 /**
  * Returns the object of a file that was deployed with `kv restore` or `kv import`, with its types and nested names.
@@ -14,6 +20,7 @@ import { DeployedSettings, type Level } from "../../protocol/config/deployed-set
 export function deployedObject(
   entries: Iterable<{ readonly key: string; readonly value: string }>,
 ): Record<string, unknown> {
+  DEPLOYED_OBJECT.admit([entries]);
   const deployed = new DeployedSettings(Array.from(entries, ({ key, value }) => [key, value]));
   const objectOf = (levels: ReadonlyMap<string, Level>): Record<string, unknown> =>
     Object.fromEntries(

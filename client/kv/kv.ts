@@ -1,14 +1,15 @@
 /** `Kv`: the SDK's interface to the key-value store (docs/guides/sdk.md). */
-// biome-ignore-all lint/complexity/noArguments: a parameter for a surplus argument would change the public signature.
 
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
-import { conditionOf, numberOf } from "../base/arguments.ts";
+import { conditionOf } from "../base/arguments.ts";
 import { cancellable } from "../base/cancelling.ts";
 import { type Codec, forRewriting } from "../base/codecs.ts";
+import { guardAsync, guardSync } from "../base/entrance.ts";
 import type { RequestId } from "../base/errors.ts";
 import { ConflictError } from "../base/errors.ts";
+import { invalidCall } from "../base/kinds.ts";
 import type {
   CallOptions,
   CasOptions,
@@ -38,10 +39,7 @@ import type {
   Written,
 } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
-import { checkSurplus, invalidCall, kindOf } from "../base/options.ts";
-import { ownCopy } from "../base/own-copy.ts";
 import { deletedOf, writtenOf } from "../base/results.ts";
-import { refuseNamespace } from "../commands/deletion-bounds.ts";
 import { getEntry, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "../commands/history.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
 import { nowOf } from "../commands/stamps.ts";
@@ -52,8 +50,8 @@ import { Leadership, Lock, type LockOptions } from "../locking/lock.ts";
 import { leaderOf, locksOf, tryLock, waitFor } from "../locking/locks.ts";
 import type { Receipt, ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
-import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
+import { ASYNC_CALLS, SYNC_CALLS } from "./kv-signatures.ts";
 import { op } from "./operations.ts";
 import { ReaderCalls } from "./reader-calls.ts";
 import { transact } from "./transact.ts";
@@ -105,7 +103,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   namespace(prefix: Key): Kv<T> {
-    if (arguments.length === 2) throw invalidCall("namespace", "takes one prefix; join its parts, or chain the calls");
     return new Kv({ ...this.#parts, scope: this.#parts.scope.namespace(prefix) });
   }
 
@@ -139,16 +136,10 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
-    // Not `async`: a second promise for each put slows a busy client down.
-    try {
-      checkCall("put", options, arguments[3]);
-      const { commands, scope, expiring } = this.#parts;
-      const put = () => scope.put(key, value, options);
-      if (options.ttl === undefined && !options.keepTtl) return commands.write(options, put, writtenOf);
-      return expiring.put(options, put, writtenOf);
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    const { commands, scope, expiring } = this.#parts;
+    const put = () => scope.put(key, value, options);
+    if (options.ttl === undefined && !options.keepTtl) return commands.write(options, put, writtenOf);
+    return expiring.put(options, put, writtenOf);
   }
 
   /**
@@ -163,7 +154,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async get(key: Key, options: Shared<GetOptions> = {}): Promise<Entry<T> | null> {
-    checkCall("get", options);
     return getEntry(this.#parts.commands, this.#parts.scope, key, options);
   }
 
@@ -179,8 +169,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
     keys: K,
     options: Shared<GetOptions> = {},
   ): Promise<{ -readonly [I in keyof K]: Entry<T> | null }> {
-    checkCall("getMany", options);
-    if (!Array.isArray(keys)) throw invalidCall("getMany", `expects an array of keys, not ${kindOf(keys)}`);
     const { commands, scope } = this.#parts;
     return (await getMany(commands, scope, keys, options)) as { -readonly [I in keyof K]: Entry<T> | null };
   }
@@ -194,9 +182,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
-    checkCall("delete", options, arguments[2]);
-    if (options && "ifRevision" in options && options.ifRevision === undefined)
-      throw invalidCall("delete", "got an undefined ifRevision; to delete without a condition, leave it out");
     const { commands, scope } = this.#parts;
     const command = () => ({ type: "delete", key: scope.key(key), ifRevision: conditionOf(options) }) as const;
     return commands.write(options, command, deletedOf);
@@ -204,8 +189,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
 
   /**
    * Deletes all keys with a prefix; an empty prefix matches all keys. Up to 32,768 keys are deleted at one revision. If
-   * there are more keys, they are deleted in several steps, and other clients can see the intermediate states. A prefix
-   * that is undefined gets INVALID_ARGUMENT.
+   * there are more keys, they are deleted in several steps, and other clients can see the intermediate states.
    * @throws the errors of `put`, except CONFLICT. After an error some of the keys may be deleted, and it is safe to
    *   call this method again.
    * @example
@@ -214,7 +198,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async deletePrefix(prefix: Key, options: WriteOptions = {}): Promise<DeletedRange> {
-    checkCall("deletePrefix", options, arguments[2]);
     return deletePrefix(this.#parts.commands, this.#parts.scope, prefix, options);
   }
 
@@ -228,7 +211,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async cas(key: Key, options: CasOptions<T>): Promise<Swap> {
-    checkCall("cas", options, arguments[2]);
     return cas(this.#parts, key, options);
   }
 
@@ -248,9 +230,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
     change: (value: T | null) => T | Promise<T>,
     options: UpdateOptions = {},
   ): Promise<Updated<T>> {
-    checkCall("update", options, arguments[3]);
     const { commands, scope } = this.#parts;
-    return update({ kv: this.withCodec(forRewriting(scope.codec)), commands }, ownCopy(key), change, options);
+    return update({ kv: this.withCodec(forRewriting(scope.codec)), commands }, key, change, options);
   }
 
   /**
@@ -279,7 +260,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async transact<R>(run: (tx: Transaction) => R | Promise<R>, options: TransactOptions<T> = {}): Promise<R> {
-    checkCall("transact", options);
     const findScope: FindScope = (kv) => (kv instanceof Kv && kv.service === this.service ? kv.#parts.scope : null);
     return transact(this.#parts, findScope, run, options);
   }
@@ -300,7 +280,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   page(options?: Shared<PageOptions> & { keysOnly?: false | undefined }): Promise<Page<Entry<T>>>;
   page(options?: Shared<PageOptions>): Promise<Page<KeyEntry | Entry<T>>>;
   async page(options: PageOptions = {}): Promise<Page<KeyEntry | Entry<T>>> {
-    checkCall("page", options, arguments[1]);
     return readPage(this.#parts.commands, this.#parts.scope, options);
   }
 
@@ -317,10 +296,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   range(options?: Shared<ScanOptions> & { keysOnly?: false | undefined }): AsyncGenerator<Entry<T>, void, undefined>;
   range(options?: Shared<ScanOptions>): AsyncGenerator<KeyEntry | Entry<T>, void, undefined>;
   range(options: ScanOptions = {}): AsyncGenerator<KeyEntry | Entry<T>, void, undefined> {
-    checkCall("range", options, arguments[1]);
     const { commands, scope } = this.#parts;
-    const given = ownCopy({ ...options });
-    return cancellable(given.signal, (signal) => readRange(commands, scope, { ...given, signal }));
+    return cancellable(options.signal, (signal) => readRange(commands, scope, { ...options, signal }));
   }
 
   /**
@@ -332,7 +309,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async count(options: CountOptions = {}): Promise<number> {
-    checkCall("count", options, arguments[1]);
     return countKeys(this.#parts.commands, this.#parts.scope, options);
   }
 
@@ -353,7 +329,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   ): AsyncGenerator<Put<T> | Deletion, void, undefined>;
   history(key: Key, options?: HistoryOptions): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined>;
   history(key: Key, options: HistoryOptions = {}): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined> {
-    checkCall("history", options);
     const { commands, scope } = this.#parts;
     return cancellable(options.signal, (signal) => versionsOf(commands, scope, key, { ...options, signal }));
   }
@@ -372,7 +347,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   txn(): Txn<T> {
-    checkSurplus("txn", arguments[0], "pass conditions to if(), operations to do() and options to commit()");
     return new Txn(this.#parts, { conditions: [], success: [], failure: [] });
   }
 
@@ -390,7 +364,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async lease(seconds: number, options: WriteOptions = {}): Promise<Lease> {
-    checkCall("lease", options);
     return this.#parts.leases.grant(seconds, options);
   }
 
@@ -404,7 +377,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   leases(options: ReadOptions = {}): AsyncGenerator<LeaseState, void, undefined> {
-    checkCall("leases", options);
     return cancellable(options.signal, (signal) => this.#parts.leases.list({ ...options, signal }));
   }
 
@@ -418,7 +390,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async renewLease(lease: LeaseId | Lease, options: CallOptions = {}): Promise<number> {
-    checkCall("renewLease", options);
     return this.#parts.leases.renew(lease, options);
   }
 
@@ -431,7 +402,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async revokeLease(lease: LeaseId | Lease, options: Shared<RevokeOptions> = {}): Promise<DeletedRange> {
-    checkCall("revokeLease", options);
     return this.#parts.leases.revoke(lease, options);
   }
 
@@ -449,7 +419,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async lock(name: Key, options: Shared<LockOptions, "lease"> = {}): Promise<Lock> {
-    checkCall("lock", options);
     return new Lock(...(await waitFor(this.#parts, name, options)));
   }
 
@@ -463,7 +432,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async tryLock(name: Key, options: Shared<LockOptions, "lease"> = {}): Promise<Lock | null> {
-    checkCall("tryLock", options);
     return tryLock(this.#parts, name, options);
   }
 
@@ -479,7 +447,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async elect(name: Key, value: T, options: Shared<LockOptions, "lease"> = {}): Promise<Leadership<T>> {
-    checkCall("elect", options);
     const { scope } = this.#parts;
     const holding = await waitFor(this.#parts, name, { ...options, value: scope.value(value) });
     const leadership: Leadership<T> = new Leadership<T>(holding, async (next, call) => {
@@ -501,7 +468,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async leader(name: Key, options: ReadOptions = {}): Promise<Entry<T> | null> {
-    checkCall("leader", options);
     return leaderOf(this.#parts, name, options);
   }
 
@@ -521,9 +487,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async compact(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
-    checkCall("compact", options);
-    refuseNamespace("compact", this.#parts.scope.prefix);
-    return this.#parts.commands.write(options, () => ({ type: "compact", revision: numberOf(revision) }), oldestOf);
+    this.#refuseNamespace("compact");
+    return this.#parts.commands.write(options, () => ({ type: "compact", revision: Number(revision) }), oldestOf);
   }
 
   /**
@@ -538,13 +503,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async raiseRevision(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
-    checkCall("raiseRevision", options);
-    refuseNamespace("raiseRevision", this.#parts.scope.prefix);
-    return this.#parts.commands.write(
-      options,
-      () => ({ type: "raiseRevision", revision: numberOf(revision) }),
-      oldestOf,
-    );
+    this.#refuseNamespace("raiseRevision");
+    return this.#parts.commands.write(options, () => ({ type: "raiseRevision", revision: Number(revision) }), oldestOf);
   }
 
   /**
@@ -556,7 +516,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async historyState(options: ReadOptions = {}): Promise<HistoryState> {
-    checkCall("historyState", options);
     return this.#parts.commands.read(options, () => ({ type: "history" }) as const, historyStateOf);
   }
 
@@ -569,7 +528,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async now(options: CallOptions = {}): Promise<Now> {
-    checkCall("now", options);
     return this.#parts.commands.repeat(options, () => ({ type: "now" }) as const, nowOf);
   }
 
@@ -595,9 +553,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   watch<const O extends WatchOptions = Record<never, never>>(
     options?: O,
   ): AsyncGenerator<Change<T, O>, void, undefined> {
-    checkCall("watch", options ?? {}, arguments[1]);
     const { commands, scope } = this.#parts;
-    const given = { ...(options as O) };
+    const given = options as O;
     const begun = beginWatch(commands, scope, given);
     return cancellable(given.signal, (signal) => watch<T, O>(commands, scope, { ...given, signal }, { begun }));
   }
@@ -613,7 +570,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   async receipt(options: ReceiptOptions): Promise<Receipt> {
-    checkCall("receipt", options);
     return (await import("../proofs/receipts.ts")).takeReceipt(this.#parts.commands, this.#parts.scope, options);
   }
 
@@ -645,7 +601,6 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * @throws the errors of `page`
    */
   async level(options: ReadOptions = {}): Promise<number> {
-    checkCall("level", options);
     return levelOf(this.#parts.commands, options);
   }
 
@@ -664,4 +619,11 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+
+  #refuseNamespace(call: string): void {
+    if (this.#parts.scope.prefix.length > 0)
+      throw invalidCall(call, "deletes the history of all keys; call it outside of the namespace");
+  }
 }
+guardAsync(Kv.prototype, ASYNC_CALLS);
+guardSync(Kv.prototype, SYNC_CALLS);

@@ -1,10 +1,11 @@
-/** Creates the conditions and operations of transactions. Keys and values are checked when the transaction is sent. */
+/** Creates the conditions and operations of transactions. */
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
 
+import { hex } from "../../protocol/base/bytes.ts";
+import { leaseIdOf } from "../base/arguments.ts";
+import { guardOf, Signature } from "../base/entrance.ts";
 import type { Bounds, ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
-import { checkSurplus, invalidCall, isRecord, USE_COMPARE } from "../base/options.ts";
-import { ownCopy } from "../base/own-copy.ts";
-import { deletionBounds } from "../commands/deletion-bounds.ts";
 import type {
   Condition,
   CountOperation,
@@ -16,7 +17,10 @@ import type {
   PutOperation,
   Relation,
 } from "../commands/txn-types.ts";
-import { checkCall } from "./kv-options.ts";
+import { COMPARED, COMPARISONS, OPERATIONS } from "./txn-signatures.ts";
+
+const COMPARE = new Signature("compare", { of: COMPARED });
+const guardComparable = guardOf<Comparable>({ ...COMPARISONS, exists: {}, missing: {} });
 
 /** The object that `compare` returns. Each method creates a condition on the key or range. */
 export interface Comparable {
@@ -49,36 +53,20 @@ export interface Comparable {
  * ```
  */
 export function compare(of: Key | Bounds): Comparable {
-  // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
-  checkSurplus("compare", arguments[1], "it takes one key, or one object with prefix, or from and to");
-  const own = ownCopy(of);
-  const bounds = isRecord(own) ? Object.values(own) : [];
-  if (bounds.length > 0 && bounds.every((bound) => bound === undefined))
-    throw invalidCall("compare", 'got only undefined bounds; for all keys, pass { prefix: "" }');
+  [of] = COMPARE.admit<[Key | Bounds]>(arguments);
   const number =
     (target: "createRevision" | "modRevision" | "version") =>
-    (relation: Relation, operand: bigint): Condition<never> => ({ of: own, target, relation, operand });
-  return {
-    value: (relation, operand) => ({ of: own, target: "value", relation, operand: ownCopy(operand) }),
+    (relation: Relation, operand: bigint): Condition<never> => ({ of, target, relation, operand });
+  return guardComparable({
+    value: (relation, operand) => ({ of, target: "value", relation, operand }),
     createRevision: number("createRevision"),
     modRevision: number("modRevision"),
     version: number("version"),
-    lease: (relation, lease) => ({
-      of: own,
-      target: "lease",
-      relation,
-      operand: typeof lease === "object" && lease !== null ? lease.id : lease,
-    }),
-    count: (relation, operand) => ({ of: own, target: "count", relation, operand }),
-    exists(surplus?: unknown) {
-      checkSurplus("exists", surplus, "the opposite is missing()");
-      return number("createRevision")(">", 0n);
-    },
-    missing(surplus?: unknown) {
-      checkSurplus("missing", surplus, "the opposite is exists()");
-      return number("createRevision")("=", 0n);
-    },
-  };
+    lease: (relation, lease) => ({ of, target: "lease", relation, operand: lease && hex(leaseIdOf(lease)) }),
+    count: (relation, operand) => ({ of, target: "count", relation, operand }),
+    exists: () => number("createRevision")(">", 0n),
+    missing: () => number("createRevision")("=", 0n),
+  });
 }
 
 /**
@@ -116,31 +104,14 @@ export interface Operations {
  * const { results } = await kv.txn().do(op.put("a", "1"), op.get("b"), op.delete("c")).commit();
  * ```
  */
-export const op: Operations = {
-  put: (key, value, options = {}) => {
-    checkCall("op.put", options);
-    const { lease, ttl, keepTtl } = options;
-    return { type: "put", key: ownCopy(key), value: ownCopy(value), lease, ttl, keepTtl };
-  },
-  get: (key, options = {}, list?: unknown) => {
-    // `keys.map(op.get)` passes an index and the array.
-    if (!Array.isArray(list)) checkCall("op.get", options);
-    return { type: "get", key: ownCopy(key), revision: options.revision };
-  },
-  delete: (key, surplus?: unknown) => {
-    checkSurplus("op.delete", surplus, USE_COMPARE);
-    return { type: "delete", key: ownCopy(key) };
-  },
-  page: (options) => {
-    checkCall("op.page", options);
-    return { ...options, type: "page" };
-  },
-  count: (options) => {
-    checkCall("op.count", options);
-    return { ...options, type: "count" };
-  },
-  deleteRange: (bounds, surplus?: unknown) => {
-    checkSurplus("op.deleteRange", surplus, "it takes one object with prefix, or from and to");
-    return { ...bounds, ...ownCopy(deletionBounds(bounds)), type: "deleteRange" };
-  },
-};
+export const op: Operations = guardOf<Operations>(
+  OPERATIONS,
+  "op.",
+)({
+  put: (key, value, options) => ({ type: "put", key, value, ...options }),
+  get: (key, options) => ({ type: "get", key, ...options }),
+  delete: (key) => ({ type: "delete", key }),
+  page: (options) => ({ ...options, type: "page" }),
+  count: (options) => ({ ...options, type: "count" }),
+  deleteRange: (bounds) => ({ ...bounds, type: "deleteRange" }),
+});

@@ -10,13 +10,12 @@ import { isName, isPartyName, NAME_RULE } from "../../protocol/governance/names.
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import { administers } from "../../protocol/ordering/view.ts";
 import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
-import { clientIdIn } from "../base/client-rights.ts";
+import { guardAsync } from "../base/entrance.ts";
 import { grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, Deleted, Key, ReadOptions, WriteOptions, Written } from "../base/kv-types.ts";
 import { deletedOf, refusal, requireResult, writtenOf } from "../base/results.ts";
-import { refuseStars } from "../base/stars.ts";
-import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
+import { PARTY_CALLS } from "./kv-signatures.ts";
 import type { AddClientOptions, PartyUsage, Rule, RuleKind, RuleList, Whoami } from "./party-types.ts";
 
 /** The methods of `Kv` for clusters that several parties share. */
@@ -38,7 +37,6 @@ export abstract class PartyCalls {
    * ```
    */
   async whoami(options: CallOptions = {}): Promise<Whoami> {
-    checkCall("whoami", options);
     const { commands } = this.#parts;
     const decode = (result: StoreResult): Whoami => whoamiOf(commands.service.clientId, result);
     const read = commands.repeat(options, () => ({ type: "whoami" }) as const, decode);
@@ -57,7 +55,6 @@ export abstract class PartyCalls {
    * ```
    */
   async rules(options: ReadOptions = {}): Promise<RuleList> {
-    checkCall("rules", options);
     const read = this.#parts.commands.read(options, () => ({ type: "rules" }) as const, ruleListOf);
     const [list, heirs] = await Promise.all([read, this.#readHeirs(options)]);
     return asResult({ ...list, usage: list.usage.map((usage) => withInherited(usage, heirs)) });
@@ -74,7 +71,6 @@ export abstract class PartyCalls {
    * ```
    */
   async offer(key: Key, party: string, options: WriteOptions = {}): Promise<Written> {
-    checkCall("offer", options);
     if (!isPartyName(party)) throw invalidArgument(`${JSON.stringify(party)} is not the name of a party`);
     const offer = this.#offerKey(key);
     // Without any rule, the offer would be stored as an ordinary key, and become valid once a rule is added.
@@ -95,7 +91,6 @@ export abstract class PartyCalls {
    * ```
    */
   async cancelOffer(key: Key, options: WriteOptions = {}): Promise<Deleted> {
-    checkCall("cancelOffer", options);
     const command = () => ({ type: "delete", key: this.#offerKey(key), ifRevision: null }) as const;
     return this.#parts.commands.write(options, command, deletedOf);
   }
@@ -112,13 +107,11 @@ export abstract class PartyCalls {
    * ```
    */
   async addClient(options: AddClientOptions): Promise<{ readonly id: string }> {
-    checkCall("addClient", options);
     const { commands } = this.#parts;
     const { view, clientId, polling } = commands.service;
     const { crypto } = polling.polls.surroundings;
     const { name } = options;
     if (!isName(name)) throw invalidArgument(NAME_RULE);
-    refuseStars([options.read, options.write]);
     const identity = await this.#identityOf(options.identity);
     if (administers(view, identity.signKey))
       throw invalidArgument(
@@ -147,8 +140,7 @@ export abstract class PartyCalls {
    * ```
    */
   async revokeClient(id: string, options: WriteOptions = {}): Promise<void> {
-    checkCall("revokeClient", options);
-    const command = () => ({ type: "revokeClient", client: clientIdIn(id) }) as const;
+    const command = () => ({ type: "revokeClient", client: fromHex(id) }) as const;
     return this.#parts.commands.write(options, command, requireChanged);
   }
 
@@ -170,6 +162,7 @@ export abstract class PartyCalls {
     return await keyFile(identity);
   }
 }
+guardAsync(PartyCalls.prototype, PARTY_CALLS);
 
 function requireChanged(result: StoreResult): void {
   if (result.type !== "clientChanged") throw refusal(result);

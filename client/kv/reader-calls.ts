@@ -1,15 +1,15 @@
 /** The methods of `Kv` that present the keys below a prefix as a whole: as a cache, as folders, or by revision. */
-// biome-ignore-all lint/complexity/noArguments: a parameter for a surplus argument would change the public signature.
 
 import { cancellable } from "../base/cancelling.ts";
+import { guardAsync, guardSync } from "../base/entrance.ts";
 import type { Child, Entry, KeyEntry, ListOptions, Shared } from "../base/kv-types.ts";
 import { Cache } from "../cache/cache.ts";
 import type { CacheOptions } from "../cache/cache-types.ts";
 import { listChildren } from "../commands/list.ts";
 import { beginWatch, watchRevisions } from "../commands/watch.ts";
 import type { RevisionChanges, WatchOptions } from "../commands/watch-types.ts";
-import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
+import { ASYNC_READER_CALLS, SYNC_READER_CALLS } from "./kv-signatures.ts";
 import { PartyCalls } from "./party-calls.ts";
 
 /** The methods of `Kv` for applications that read many keys. */
@@ -33,7 +33,6 @@ export abstract class ReaderCalls<T> extends PartyCalls {
    * ```
    */
   async cache(options: Shared<CacheOptions> = {}): Promise<Cache<T>> {
-    checkCall("cache", options, arguments[1]);
     return Cache.open(this.#parts.commands, this.#parts.scope, options);
   }
 
@@ -50,7 +49,6 @@ export abstract class ReaderCalls<T> extends PartyCalls {
   list(options?: ListOptions & { keysOnly?: false | undefined }): AsyncGenerator<Child<Entry<T>>, void, undefined>;
   list(options?: ListOptions): AsyncGenerator<Child<KeyEntry | Entry<T>>, void, undefined>;
   list(options: ListOptions = {}): AsyncGenerator<Child<KeyEntry | Entry<T>>, void, undefined> {
-    checkCall("list", options, arguments[1]);
     const { commands, scope } = this.#parts;
     return cancellable(options.signal, (signal) => listChildren(commands, scope, { ...options, signal }));
   }
@@ -67,10 +65,11 @@ export abstract class ReaderCalls<T> extends PartyCalls {
   watchRevisions<const O extends WatchOptions = Record<never, never>>(
     options?: O,
   ): AsyncGenerator<RevisionChanges<T, O>, void, undefined> {
-    checkCall("watchRevisions", options ?? {}, arguments[1]);
     const { commands, scope } = this.#parts;
-    const given = { ...(options as O) };
+    const given = options as O;
     const begun = beginWatch(commands, scope, given);
     return cancellable(given.signal, (signal) => watchRevisions(commands, scope, { ...given, signal }, begun));
   }
 }
+guardAsync(ReaderCalls.prototype, ASYNC_READER_CALLS);
+guardSync(ReaderCalls.prototype, SYNC_READER_CALLS);

@@ -13,7 +13,7 @@ export interface Namespace<T> {
 
 /** Options of `Transaction.put`. A condition needs the right to read the key. */
 export interface TransactPutOptions extends ExpiryOptions {
-  /** Commit only if the key has this modRevision; 0n means absent. */
+  /** Commit only if the key has this modRevision; 0n and undefined mean that it must not exist. */
   readonly ifRevision?: bigint | undefined;
   /** Commit only if the key is absent. */
   readonly ifAbsent?: boolean | undefined;
@@ -60,8 +60,9 @@ export interface Transaction {
    */
   count<T>(namespace: Namespace<T>, bounds?: Bounds): Promise<number>;
   /**
-   * Writes the key when the transaction commits. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. With
-   * `keepTtl`, the value counts twice toward the transaction's size.
+   * Writes the key when the transaction commits. A key that the transaction has read keeps its TTL or lease, unless
+   * you pass `ttl`, `lease` or `keepTtl: false`. Any other key becomes permanent without these options; with `keepTtl`,
+   * its value counts twice toward the transaction's size.
    * @throws ConflictError if the transaction's own earlier write makes `ifAbsent` or `ifRevision` false. Otherwise the
    *   commit checks these conditions, and `transact` throws.
    */
@@ -79,5 +80,5 @@ export interface TransactOptions<T = string> extends WriteOptions {
    * Conditions that must be true at the commit, such as `lock.held`. They use the namespace and codec of the `Kv` whose
    * `transact` is called, and do not see the transaction's writes.
    */
-  readonly if?: Condition<T> | readonly Condition<T>[] | undefined;
+  readonly if?: Condition<T> | readonly Condition<T>[];
 }

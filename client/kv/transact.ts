@@ -15,10 +15,8 @@ import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { TXN_COMPARED_KEYS_MAX, TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, encodeStoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
-import { timeoutOf } from "../base/arguments.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { ConflictError } from "../base/errors.ts";
-import { kindOf } from "../base/options.ts";
 import { expected, readResult } from "../base/results.ts";
 import { type Draft, noLease, withOwnBytes } from "../leases/expiring-writes.ts";
 import { CallBudget } from "./call-budget.ts";
@@ -48,10 +46,7 @@ export async function transact<T, R>(
   options: TransactOptions<T>,
 ): Promise<R> {
   const { commands, scope } = parts;
-  const { if: given = [], deadlineMs, timeoutMs } = options;
-  if (timeoutMs !== undefined) timeoutOf(timeoutMs);
-  if (typeof run !== "function")
-    throw new QuorateError("INVALID_ARGUMENT", `transact() needs a function, not ${kindOf(run)}`);
+  const { if: given = [], deadlineMs } = options;
   const required = [given].flat().map((condition) => withOwnBytes(comparisonOf(scope, condition)));
   const budget = new CallBudget(commands.clock, options, "the keys that were read");
   const committed = await retryOnConflict(budget, commands.service.closing, async () => {

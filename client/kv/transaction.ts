@@ -17,19 +17,28 @@ import {
   type StoreResult,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { keyOf, leaseIdOf, numberOf, readRevisionOf, valueBytes } from "../base/arguments.ts";
+import { keyOf, leaseIdOf, readRevisionOf, valueBytes } from "../base/arguments.ts";
+import { guardAsync, guardSync } from "../base/entrance.ts";
+import { invalidCall, listOf } from "../base/kinds.ts";
 import type { WriteOptions } from "../base/kv-types.ts";
-import { invalidCall } from "../base/options.ts";
 import { deletedOf, refusal, unexpected, writtenOf } from "../base/results.ts";
-import { deleteRangeCommand } from "../commands/deletion-bounds.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
-import { countCommand, countedOf, decodedPage, deletedRangeOf, pageCommand, wirePageOf } from "../commands/ranges.ts";
+import {
+  countCommand,
+  countedOf,
+  decodedPage,
+  deletedRangeOf,
+  deleteRangeCommand,
+  pageCommand,
+  wirePageOf,
+} from "../commands/ranges.ts";
 import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
 import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn-types.ts";
 import { type Draft, noLease, putOperation, putResultOf, withOwnBytes } from "../leases/expiring-writes.ts";
-import { checkCall, checkOperation } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
+import { WRITING } from "./kv-signatures.ts";
 import { type BuilderMethod, Lineage } from "./txn-lineage.ts";
+import { CONDITION, OPERATION_LIST, tooDeep } from "./txn-signatures.ts";
 
 /** Where each `Txn` comes from. A nested transaction may also be a plain object, which has no entry. */
 const origins = new WeakMap<object, { readonly scope: Scope<unknown>; readonly lineage: Lineage }>();
@@ -111,7 +120,6 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * ```
    */
   async commit(options: WriteOptions = {}): Promise<TxnResult<T, S, F>> {
-    checkCall("commit", options);
     const { commands, scope, expiring } = this.#parts;
     requireSize(this);
     const found: Findings = { ttls: new Set(), writes: false };
@@ -143,6 +151,9 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     return new Txn(this.#parts, content, origins.get(this)?.lineage.derive(method));
   }
 }
+const LISTED = { "...operations": OPERATION_LIST };
+guardSync(Txn.prototype, { if: { "...conditions": listOf(CONDITION) }, do: LISTED, else: LISTED });
+guardAsync(Txn.prototype, { commit: WRITING });
 
 /** A value that the codec rejects fails the call, although the writes are done. Repeating it would write twice. */
 function afterWrites<R>(decode: (result: StoreResult) => R): (result: StoreResult) => R {
@@ -159,32 +170,28 @@ function afterWrites<R>(decode: (result: StoreResult) => R): (result: StoreResul
 
 /** Replicas treat a transaction above the limits as malformed. @throws QuorateError TXN_TOO_LARGE */
 function requireSize<T>(txn: NestedTxn<T>): void {
-  const { parts, depth, longest } = sizeOf(txn);
-  if (parts <= TXN_PARTS_MAX && longest <= TXN_LIST_MAX && depth <= TXN_DEPTH_MAX) return;
-  const has = `${parts} conditions and operations, up to ${longest} in one list, ${depth} levels deep`;
-  const message = `the transaction has ${has}; the limits are ${TXN_PARTS_MAX}, ${TXN_LIST_MAX} and ${TXN_DEPTH_MAX}`;
-  throw new QuorateError("TXN_TOO_LARGE", message, { outcome: "not-sent" });
+  let parts = 0;
+  const count = ({ conditions, success, failure }: NestedTxn<T>, depth: number): void => {
+    if (depth > TXN_DEPTH_MAX) throw tooDeep();
+    const longest = Math.max(conditions.length, success.length, failure.length);
+    parts += conditions.length + success.length + failure.length;
+    if (longest > TXN_LIST_MAX || parts > TXN_PARTS_MAX) {
+      const has = longest > TXN_LIST_MAX ? `a list of ${longest}` : `at least ${parts}`;
+      const limits = `the limits are ${TXN_LIST_MAX} in one list, and ${TXN_PARTS_MAX} in all`;
+      const message = `the transaction has ${has} conditions and operations; ${limits}`;
+      throw new QuorateError("TXN_TOO_LARGE", message, { outcome: "not-sent" });
+    }
+    for (const operation of [...success, ...failure]) {
+      if (operation.type === "txn") count(operation, depth + 1);
+      else if (operation.type === "put" && operation.keepTtl) count(KEEPING, depth + 1);
+    }
+  };
+  count(txn, 1);
 }
 
-/** Of the nested transaction that a put with `keepTtl` becomes. */
-const KEEPING_SIZE = { parts: 3, depth: 1, longest: 1 };
-
-function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: number; depth: number; longest: number } {
-  let parts = conditions.length + success.length + failure.length;
-  let below = 0;
-  let longest = Math.max(conditions.length, success.length, failure.length);
-  for (const operation of [...success, ...failure]) {
-    // This is the first pass over the operations, so later ones can rely on their form.
-    checkOperation(operation);
-    const isKeeping = operation.type === "put" && operation.keepTtl;
-    if (operation.type !== "txn" && !isKeeping) continue;
-    const inner = operation.type === "txn" ? sizeOf(operation) : KEEPING_SIZE;
-    parts += inner.parts;
-    below = Math.max(below, inner.depth);
-    longest = Math.max(longest, inner.longest);
-  }
-  return { parts, depth: below + 1, longest };
-}
+const ANY_PART = { type: "delete", key: "" } as const;
+/** As large as the nested transaction that a put with `keepTtl` becomes. */
+const KEEPING: NestedTxn<never> = { type: "txn", conditions: [], success: [ANY_PART, ANY_PART], failure: [ANY_PART] };
 
 /** What `draftOf` finds in all branches. */
 interface Findings {
@@ -194,14 +201,14 @@ interface Findings {
 
 function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings): Draft {
   if (operation.type === "put") {
-    const { key, value, lease, ttl, keepTtl } = operation;
-    const put = withOwnBytes(scope.put(key, value, { lease, ttl, keepTtl }));
+    const { key, value, ttl } = operation;
+    const put = withOwnBytes(scope.put(key, value, operation));
     if (ttl !== undefined) found.ttls.add(ttl);
     found.writes = true;
-    return putOperation(put, { ttl, keepTtl });
+    return putOperation(put, operation);
   }
   if (operation.type !== "txn") {
-    const command = withOwnBytes(commandOf(scope, operation));
+    const command = commandOf(scope, operation);
     found.writes ||= !isRead(command);
     return () => command;
   }
@@ -242,16 +249,8 @@ function commandOf<T>(scope: Scope<T>, operation: Exclude<Operation<T>, { type: 
 }
 
 export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Comparison {
-  if (Array.isArray(condition))
-    throw new QuorateError("INVALID_ARGUMENT", "an array is not a condition; spread it, as in if(...conditions)");
-  const target = condition?.target === "count" ? KEY_COUNT_TARGET : TARGETS.indexOf(condition?.target);
-  const relation = RELATIONS.indexOf(condition?.relation);
-  if (target < 0 || relation < 0) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      'this is not a condition; create one with compare() and a relation, such as "=" and "<"',
-    );
-  }
+  const target = condition.target === "count" ? KEY_COUNT_TARGET : TARGETS.indexOf(condition.target);
+  const relation = RELATIONS.indexOf(condition.relation);
   const compared = { ...rangeOf(scope, condition), target, relation, number: 0, bytes: EMPTY };
   switch (condition.target) {
     case "value":
@@ -261,21 +260,14 @@ export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Compa
       return { ...compared, bytes: valueBytes(scope.codec.encode(condition.operand)) };
     case "lease":
       return { ...compared, bytes: condition.operand === null ? EMPTY : leaseIdOf(condition.operand) };
-    case "count":
-      if (!Number.isSafeInteger(condition.operand) || condition.operand < 0)
-        throw invalidCall("compare", "expects a non-negative integer for count(), such as 5");
-      return { ...compared, number: condition.operand };
     default:
-      return { ...compared, number: numberOf(condition.operand) };
+      return { ...compared, number: Number(condition.operand) };
   }
 }
 
 /** A single key becomes a range that holds only that key. */
 function rangeOf<T>(scope: Scope<T>, { of, whole }: Condition<T>): WireRange {
-  if (typeof of !== "string" && !isBytes(of)) {
-    checkCall("compare", of);
-    return scope.range(of);
-  }
+  if (typeof of !== "string" && !isBytes(of)) return scope.range(of);
   const from = whole ? keyOf(of) : scope.key(of);
   return { from, to: new Uint8Array([...from, 0]) };
 }

@@ -6,13 +6,15 @@ import { asResult } from "../../protocol/base/json-form.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { textOfKey } from "../base/arguments.ts";
 import { forRewriting } from "../base/codecs.ts";
+import { guardOf } from "../base/entrance.ts";
 import type { Key } from "../base/kv-types.ts";
-import { checkSurplus } from "../base/options.ts";
 import type { Clock } from "../base/ports.ts";
 import type { Scope } from "../commands/scope.ts";
-import { checkCall } from "./kv-options.ts";
+import { TX_CALLS } from "./kv-signatures.ts";
 import type { Namespace, TransactEntry, Transaction } from "./transact-types.ts";
 import { type Attempt, countIn, entriesIn } from "./tx-ranges.ts";
+
+const guardTx = guardOf<Transaction>(TX_CALLS, "tx.");
 
 /** Returns null for anything but a `Kv` of the transaction's connection. */
 export type FindScope = <T>(namespace: Namespace<T>) => Scope<T> | null;
@@ -59,6 +61,8 @@ export async function runAttempt<R>(
   let pending = 0;
   const results: { readonly call: string; readonly value: WatchedRead<unknown> }[] = [];
   const storedValues = new Map<string, Uint8Array | null>();
+  /** For the keys that were read, even if the codec has rejected their values. */
+  const exists = new Map<string, boolean>();
   const requireScope = <T>(namespace: Namespace<T>): Scope<T> => {
     if (!isOpen)
       throw invalidArgument("the transaction has ended; use tx only until the function of transact() returns");
@@ -87,39 +91,37 @@ export async function runAttempt<R>(
     return value;
   };
   const tx: Transaction = {
-    get(namespace, key, surplus?: unknown) {
-      checkSurplus("tx.get", surplus, "pass options to transact()");
+    get(namespace, key) {
       return watched(`tx.get() of ${shown(key)}`, async () => {
         const scope = requireScope(namespace);
         const whole = scope.key(key);
         const name = latin1(whole);
         const written = writes.find(whole);
         const stored = written ? written.value : await reads.read(name);
+        if (!written) exists.set(name, stored !== null);
         const value = stored && decoded(scope, name, stored).value;
         if (!written) storedValues.set(name, stored);
         return value;
       });
     },
-    range(namespace, options = {}, surplus?: unknown) {
+    range(namespace, options = {}) {
       return watched("tx.range()", async () => {
         const scope = requireScope(namespace);
-        checkCall("tx.range", options, surplus);
         return (await entriesIn(attempt, scope, options)).map(({ name, value, isStored }) => {
+          if (isStored) exists.set(name, true);
           const entry = decoded(scope, name, value);
           if (isStored) storedValues.set(name, value);
           return entry;
         });
       });
     },
-    count(namespace, bounds = {}, surplus?: unknown) {
+    count(namespace, bounds = {}) {
       return watched("tx.count()", async () => {
         const scope = requireScope(namespace);
-        checkCall("tx.count", bounds, surplus);
         return await countIn(attempt, scope, bounds);
       });
     },
     put(namespace, key, value, options = {}) {
-      checkCall("tx.put", options);
       const scope = requireScope(namespace);
       const stored = storedValues.get(latin1(scope.key(key)));
       const rewriting = forRewriting(scope.codec);
@@ -130,15 +132,14 @@ export async function runAttempt<R>(
         // Without that check, a put may replace a value that only another codec could read.
         if (rewriting.checkRoundTrip) throw error;
       }
-      writes.put(scope.withCodec(rewriting), key, value, options);
+      writes.put(scope.withCodec(rewriting), key, value, options, exists.get(latin1(scope.key(key))));
     },
-    delete(namespace, key, surplus?: unknown) {
-      checkSurplus("tx.delete", surplus, "pass conditions to transact()");
+    delete(namespace, key) {
       writes.delete(requireScope(namespace), key);
     },
   };
   try {
-    const value = await run(tx);
+    const value = await run(guardTx(tx));
     // A key whose read failed cannot be compared, so a fallback value could overwrite it.
     if (reads.errors.length > 0) throw reads.errors[0];
     // As after `keys.forEach(async ...)`: the writes that depend on this read are still missing.

@@ -5,7 +5,6 @@
 
 import { latin1 } from "../../protocol/base/bytes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
-import { countOf } from "../base/arguments.ts";
 import type { Bounds } from "../base/kv-types.ts";
 import type { Scope } from "../commands/scope.ts";
 import type { ReadSet } from "./read-set.ts";
@@ -34,13 +33,12 @@ export async function entriesIn(
   scope: Scope<unknown>,
   options: TransactRangeOptions,
 ): Promise<Seen[]> {
-  const { limit = Number.POSITIVE_INFINITY } = options;
-  const reverse = Boolean(options.reverse);
+  const { limit = Number.POSITIVE_INFINITY, reverse = false } = options;
   const range = keyRangeOf(scope, options);
   const own = writes.within(range);
   // Each deletion may hide a stored key.
   const hiddenMax = [...own.values()].filter((value) => value === null).length;
-  const stored = await reads.scan(range, { limit: countOf(limit, "limit") + hiddenMax, reverse });
+  const stored = await reads.scan(range, { limit: limit + hiddenMax, reverse });
   const seen: Seen[] = [];
   for (const [name, value] of stored) if (!own.has(name)) seen.push({ name, value, isStored: true });
   for (const [name, value] of own) if (value) seen.push({ name, value, isStored: false });

@@ -3,7 +3,7 @@
  * operations or conditions that it has "added". Several transactions may still be derived from a common one.
  */
 
-import { invalidCall } from "../base/options.ts";
+import { invalidCall } from "../base/kinds.ts";
 
 export type BuilderMethod = "if" | "do" | "else";
 

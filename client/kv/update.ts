@@ -1,7 +1,7 @@
 /** `Kv.cas`, and `Kv.update`: optimistic read-modify-write. */
 
 import { asResult } from "../../protocol/base/json-form.ts";
-import { checkExpiry, isPermanent, numberOf } from "../base/arguments.ts";
+import { isPermanent, keptByDefault } from "../base/arguments.ts";
 import type { CallOptions, CasOptions, Entry, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
 import { casResultOf } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
@@ -23,14 +23,13 @@ interface Store<T> {
 }
 
 export function cas<T>({ commands, scope, expiring }: KvParts<T>, key: Key, options: CasOptions<T>): Promise<Swap> {
-  const { expect, value, ttl, lease, keepTtl } = options;
-  const revision = () => numberOf(expect === "absent" ? 0n : expect);
+  const { expect, value } = options;
+  const revision = expect === "absent" ? 0 : Number(expect);
   if (isPermanent(options)) {
-    const command = () =>
-      ({ type: "cas", key: scope.key(key), expect: revision(), value: scope.value(value) }) as const;
+    const command = () => ({ type: "cas", key: scope.key(key), expect: revision, value: scope.value(value) }) as const;
     return commands.write(options, command, casResultOf);
   }
-  const put = () => ({ ...scope.put(key, value, { ttl, lease, keepTtl }), ifRevision: revision() });
+  const put = () => ({ ...scope.put(key, value, options), ifRevision: revision });
   return expiring.put(options, put, casResultOf);
 }
 
@@ -38,11 +37,8 @@ export async function update<T>(
   { kv, commands }: { readonly kv: Store<T>; readonly commands: Commands },
   key: Key,
   change: (value: T | null) => T | Promise<T>,
-  { timeoutMs, signal, ttl, lease, keepTtl }: UpdateOptions,
+  { timeoutMs, signal, ...expiry }: UpdateOptions,
 ): Promise<Updated<T>> {
-  const expiry = { ttl, lease, keepTtl };
-  const keepsByDefault = ttl === undefined && lease === undefined && keepTtl === undefined;
-  checkExpiry(expiry);
   // Programs rely on the connection's timeout for each request, even with Infinity.
   const limits = { timeoutMs: timeoutMs === Number.POSITIVE_INFINITY ? undefined : timeoutMs, signal };
   const budget = new CallBudget(commands.clock, limits, "the key");
@@ -52,7 +48,7 @@ export async function update<T>(
     const entry = await budget.waitFor(kv.get(key, call));
     const value = await change(entry === null ? null : entry.value);
     const expect = entry?.modRevision ?? "absent";
-    const how = keepsByDefault ? { keepTtl: true } : expiry;
+    const how = keptByDefault(expiry);
     const { swapped, revision } = await budget.waitForWrite(kv.cas(key, { expect, value, ...call, ...how }));
     return swapped ? asResult({ value, revision }) : null;
   });

@@ -3,7 +3,7 @@
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { type KeyRange, overlaps, rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
-import { checkExpiry, conditionOf } from "../base/arguments.ts";
+import { conditionOf, keptByDefault } from "../base/arguments.ts";
 import { ConflictError } from "../base/errors.ts";
 import type { ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Scope } from "../commands/scope.ts";
@@ -42,27 +42,29 @@ export class WriteSet {
     return new Map(inside.map(([name, { value }]) => [name, value]));
   }
 
-  /** @throws ConflictError if an earlier write of the transaction makes the put's condition false */
-  put<T>(scope: Scope<T>, key: Key, value: T, options: TransactPutOptions): void {
-    const { ttl, lease, keepTtl, ifAbsent, ifRevision } = options;
-    let expiry: ExpiryOptions = { ttl, lease, keepTtl };
-    checkExpiry(expiry);
-    const revision = conditionOf({ ifAbsent: ifAbsent || undefined, ifRevision });
+  /**
+   * `exists` is set if the transaction has read the key.
+   * @throws ConflictError if an earlier write of the transaction makes the put's condition false
+   */
+  put<T>(scope: Scope<T>, key: Key, value: T, options: TransactPutOptions, exists?: boolean): void {
+    const { ifAbsent: _, ifRevision: __, ...asked } = options;
+    let expiry = exists === undefined ? asked : keptByDefault(asked);
+    const revision = conditionOf(options);
     const earlier = this.find(scope.key(key));
     // Replicas never see the earlier write, so its effect on the expiry is applied here. A deletion leaves none to
     // keep.
-    if (keepTtl && earlier) expiry = earlier.expiry ?? { ttl, lease };
+    if (expiry.keepTtl && earlier) expiry = earlier.expiry ?? { ...expiry, keepTtl: false };
     const put = withOwnBytes(scope.put(key, value, expiry));
     if (revision !== null && !earlier) this.conditions.push(atRevision(put.key, revision));
     else if (revision !== null && !(revision === 0 && earlier?.value === null)) {
       const why = "the transaction has already written it";
       throw new ConflictError(0n, `the condition of tx.put() for ${keyText(latin1(put.key))} is false: ${why}`);
     }
-    this.#writes.set(latin1(put.key), { value: put.value, expiry, draft: putOperation(put, expiry) });
+    this.#writes.set(latin1(put.key), { value: put.value, expiry, draft: putOperation(put, expiry, exists) });
   }
 
   delete<T>(scope: Scope<T>, key: Key): void {
-    const command = withOwnBytes({ type: "delete", key: scope.key(key), ifRevision: null } as const);
+    const command = { type: "delete", key: scope.key(key), ifRevision: null } as const;
     this.#writes.set(latin1(command.key), { value: null, draft: () => command });
   }
 }

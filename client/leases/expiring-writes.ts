@@ -8,7 +8,6 @@ import {
   type StoreResult,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { timeoutOf } from "../base/arguments.ts";
 import type { ExpiryOptions, WriteOptions } from "../base/kv-types.ts";
 import { readResult } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
@@ -34,17 +33,18 @@ export class ExpiringWrites {
   async put<R>(
     options: WriteOptions & ExpiryOptions,
     command: () => Put,
-    decode: (result: StoreResult) => R,
+    decode: (result: StoreResult, put: Put) => R,
   ): Promise<R> {
     const put = withOwnBytes(command());
     const { ttl, keepTtl } = options;
-    // A condition says whether the key exists, so a conditional put needs no transaction.
-    if (keepTtl && put.ifRevision) return this.#commands.write(options, () => leased(put, null), decode);
     if (keepTtl && put.ifRevision === null && (put.value?.length ?? 0) > SENT_TWICE_BYTES_MAX)
-      return this.#keepOrCreate(options, put, decode);
-    const expiry = { ttl, keepTtl: keepTtl && put.ifRevision === null };
-    const draft = { ttls: ttl === undefined ? [] : [ttl], command: putOperation(put, expiry) };
-    return this.write(options, draft, (result) => decode(putResultOf(result)));
+      return this.#keepOrCreate(options, put, (result) => decode(result, put));
+    const exists = put.ifRevision === null ? undefined : put.ifRevision > 0;
+    const draft = {
+      ttls: ttl === undefined || (keepTtl && exists) ? [] : [ttl],
+      command: putOperation(put, options, exists),
+    };
+    return this.write(options, draft, (result) => decode(putResultOf(result), put));
   }
 
   /**
@@ -86,12 +86,12 @@ export class ExpiringWrites {
 
   #restOf({ timeoutMs, signal }: WriteOptions): Rest {
     const { clock } = this.#commands;
-    const endsAt = timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutOf(timeoutMs);
+    const endsAt = timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutMs;
     return () => ({ signal, timeoutMs: endsAt === undefined ? undefined : endsAt - clock.monotonicMs() });
   }
 }
 
-/** A draft is encoded only once it has its leases, and by then the caller may have reused its buffers. */
+/** A draft is encoded only once it has its leases, and by then a codec's result may have changed. */
 export function withOwnBytes<T extends object>(fields: T): T {
   const entries = Object.entries(fields).map(([name, value]) => [name, isBytes(value) ? new Uint8Array(value) : value]);
   return Object.fromEntries(entries);
@@ -105,14 +105,18 @@ function leased(put: Put, lease: Uint8Array | null): StoreCommandOf<"set"> {
   return { ...put, type: "set", lease };
 }
 
-/** With `keepTtl` the put becomes a transaction, because `set` cannot keep the lease of a key that is absent. */
-export function putOperation(put: Put, { ttl, keepTtl }: ExpiryOptions): Draft {
+/**
+ * With `keepTtl` the put becomes a transaction, because `set` cannot keep the lease of a key that is absent. That is
+ * needless if a condition already says whether the key `exists`.
+ */
+export function putOperation(put: Put, { ttl, keepTtl }: ExpiryOptions, exists?: boolean): Draft {
   const replacing: Draft = (leaseFor) => (ttl === undefined ? put : leased(put, leaseFor(ttl)));
-  if (!keepTtl) return replacing;
-  const exists = { target: TARGETS.indexOf("createRevision"), relation: RELATIONS.indexOf(">"), number: 0 };
+  if (!keepTtl || exists === false) return replacing;
+  if (exists) return () => leased(put, null);
+  const isPresent = { target: TARGETS.indexOf("createRevision"), relation: RELATIONS.indexOf(">"), number: 0 };
   return (leaseFor) => ({
     type: "txn",
-    conditions: [{ from: put.key, to: new Uint8Array([...put.key, 0]), bytes: EMPTY, ...exists }],
+    conditions: [{ from: put.key, to: new Uint8Array([...put.key, 0]), bytes: EMPTY, ...isPresent }],
     success: [encodeStoreCommand(leased(put, null))],
     failure: [encodeStoreCommand(replacing(leaseFor))],
   });

@@ -5,7 +5,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { isCounted } from "../../protocol/store/lease-ids.ts";
-import { leaseIdOf, secondsOf } from "../base/arguments.ts";
+import { leaseIdOf } from "../base/arguments.ts";
 import type {
   CallOptions,
   DeletedRange,
@@ -30,7 +30,7 @@ export class Leases {
 
   async grant(seconds: number, options: WriteOptions): Promise<Lease> {
     const sentAt = this.#commands.clock.monotonicMs();
-    const command = { type: "grantLease", id: null, seconds: secondsOf(seconds) } as const;
+    const command = { type: "grantLease", id: null, seconds } as const;
     const granted = await this.#commands.write(options, () => command, expected("leaseGranted"));
     // Another client could guess such an id, and take it over when the lease ends. The empty lease just expires.
     if (isCounted(latin1(granted.id))) throw levelTooLow(SINCE.protectedLeases);
@@ -82,7 +82,7 @@ export class Leases {
     const command = () =>
       owner === undefined
         ? ({ type: "revokeLease", id: leaseIdOf(lease) } as const)
-        : ({ type: "revokeLeaseOf", id: leaseIdOf(lease), owner: ownerOf(owner) } as const);
+        : ({ type: "revokeLeaseOf", id: leaseIdOf(lease), owner: fromHex(owner) } as const);
     return this.#commands.write(options, command, (result) => {
       if (result.type !== "leaseRevoked") throw refusal(result);
       return asResult({ deleted: result.deleted, revision: BigInt(result.revision) });
@@ -124,9 +124,4 @@ export class Leases {
       return 0;
     }
   }
-}
-
-function ownerOf(owner: string): Uint8Array {
-  if (typeof owner === "string" && /^[0-9a-f]{64}$/i.test(owner)) return fromHex(owner.toLowerCase());
-  throw new QuorateError("INVALID_ARGUMENT", "a lease owner must be a client id of 64 hexadecimal digits");
 }

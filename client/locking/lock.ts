@@ -7,9 +7,10 @@
  * it must check `held`.
  */
 
+import { guardAsync, optionsOf } from "../base/entrance.ts";
+import { DEADLINE, KEPT_VALUE } from "../base/kinds.ts";
 import type { WriteOptions } from "../base/kv-types.ts";
 import type { Lease } from "../base/lease.ts";
-import { CALL, checkOptions } from "../base/options.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
 import type { Condition } from "../commands/txn-types.ts";
 
@@ -23,7 +24,7 @@ export interface LockOptions {
    * When this lease ends, the lock is lost. By default the lock gets its own lease with a 30-second TTL, which is
    * released with it.
    */
-  readonly lease?: Lease | undefined;
+  readonly lease?: Lease;
   /**
    * Called when the quorum is lost while the call waits, and when it returns. If this function throws, the call rejects
    * with the error.
@@ -133,9 +134,8 @@ export class Leadership<T = unknown> extends Lock {
    * await leadership.proclaim("node-1:8080");
    * ```
    */
-  async proclaim(value: T, options: WriteOptions = {}): Promise<void> {
-    checkOptions("proclaim", options, { ...CALL, deadlineMs: true });
-    await this.#proclaim(value as never, options);
+  proclaim(value: T, options: WriteOptions = {}): Promise<void> {
+    return this.#proclaim(value as never, options);
   }
 
   /**
@@ -150,3 +150,4 @@ export class Leadership<T = unknown> extends Lock {
     return this.release();
   }
 }
+guardAsync(Leadership.prototype, { proclaim: { value: KEPT_VALUE, options: optionsOf({ deadlineMs: DEADLINE }) } });

@@ -7,7 +7,6 @@
 import { concat, EMPTY, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
-import { timeoutOf } from "../base/arguments.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort, pause } from "../base/cancelling.ts";
 import { ConflictError, type RequestId } from "../base/errors.ts";
@@ -125,7 +124,7 @@ class Locks {
   /** Returns null if the caller does not wait and another client is ahead. @throws the errors of `Kv.lock` */
   async take(request: LockRequest): Promise<Holding | null> {
     const stop = new AbortController();
-    const timeoutMs = timeoutOf(request.timeoutMs ?? NO_TIMEOUT);
+    const timeoutMs = request.timeoutMs ?? NO_TIMEOUT;
     const expire = (): void => stop.abort(new QuorateError("TIMEOUT", `the lock was not acquired in ${timeoutMs} ms`));
     const timer = timeoutMs === NO_TIMEOUT ? null : this.#commands.clock.after(timeoutMs, expire);
     const ends = [

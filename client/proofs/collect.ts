@@ -17,7 +17,6 @@ import { entriesOf, type Note, parseNote } from "../../protocol/proofs/note.ts";
 import { decodeSignAnswer, encodeSign, type Question, type SignAnswer } from "../../protocol/proofs/sign.ts";
 import { decodeResults, NO_COMMAND } from "../../protocol/store/commands.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
-import { timeoutOf } from "../base/arguments.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { afterAwake } from "../base/clock.ts";
 import type { CallOptions } from "../base/kv-types.ts";
@@ -70,7 +69,7 @@ export async function collectNote(
 ): Promise<Collected> {
   const { polls, timeoutMs } = service.polling;
   if (polls.surroundings.replicas.view.mode === "cft") throw declinedError("CRASH_MODE");
-  const given = { ...options, timeoutMs: timeoutOf(options.timeoutMs ?? timeoutMs) };
+  const given = { ...options, timeoutMs: options.timeoutMs ?? timeoutMs };
   return await new Promise((resolve, reject) => new Collection(polls, question, given, { resolve, reject }).begin());
 }
 

@@ -1,8 +1,11 @@
 /** `connectMirror` with Node's native cryptography, which is much faster. */
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
+
 import { hasSlowName } from "../../platform/dial-options.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { Mirror } from "./mirror.ts";
 import type { MirrorOptions } from "./mirror-types.ts";
+import { CONNECT_MIRROR } from "./proof-signatures.ts";
 import { trustOf } from "./trust.ts";
 
 /**
@@ -16,6 +19,6 @@ import { trustOf } from "./trust.ts";
  * @throws QuorateError INVALID_ARGUMENT, CONFIG_INVALID; RECEIPT_INVALID for a cluster in crash mode
  */
 export async function connectMirror<T = string>(options: MirrorOptions<T>): Promise<Mirror<T>> {
-  const { cluster, views, ...rest } = options;
-  return new Mirror(trustOf(nodeCrypto, { cluster, views }), rest, hasSlowName);
+  [options] = CONNECT_MIRROR.admit<[typeof options]>(arguments);
+  return new Mirror(trustOf(nodeCrypto, options), options, hasSlowName);
 }

@@ -1,7 +1,10 @@
 /** `connectMirror` with the portable cryptography, so the same code runs in Node and in browsers. */
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
+
 import { verifyingCrypto } from "../../protocol/crypto/portable.ts";
 import { Mirror } from "./mirror.ts";
 import type { MirrorOptions } from "./mirror-types.ts";
+import { CONNECT_MIRROR } from "./proof-signatures.ts";
 import { trustOf } from "./trust.ts";
 
 /**
@@ -15,6 +18,6 @@ import { trustOf } from "./trust.ts";
  * @throws QuorateError INVALID_ARGUMENT, CONFIG_INVALID; RECEIPT_INVALID for a cluster in crash mode
  */
 export async function connectMirror<T = string>(options: MirrorOptions<T>): Promise<Mirror<T>> {
-  const { cluster, views, ...rest } = options;
-  return new Mirror(trustOf(verifyingCrypto, { cluster, views }), rest);
+  [options] = CONNECT_MIRROR.admit<[typeof options]>(arguments);
+  return new Mirror(trustOf(verifyingCrypto, options), options);
 }

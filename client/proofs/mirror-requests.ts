@@ -3,8 +3,7 @@ import { hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { invalidArgument } from "../../protocol/base/errors.ts";
 import { PAGE_ENTRIES_MAX } from "../../protocol/proofs/tree-hashes.ts";
 import { type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
-import { boundOf, continuationKey, countOf, keyOf } from "../base/arguments.ts";
-import { quoted } from "../base/text.ts";
+import { boundOf, continuationKey, keyOf } from "../base/arguments.ts";
 import type { MirrorPageOptions, MirrorReadOptions } from "./mirror-types.ts";
 
 export interface MirrorRequest {
@@ -12,12 +11,6 @@ export interface MirrorRequest {
   readonly limit: number;
   /** Relative to a mirror's URL. Equal queries have equal targets, so that they can be cached. */
   readonly target: string;
-}
-
-/** Rejects unknown options: a misspelt `minRevision` would silently weaken a read. */
-export function refuseOthers(options: object): void {
-  const [name] = Object.entries(options).find(([, value]) => value !== undefined) ?? [];
-  if (name !== undefined) throw invalidArgument(`the option ${quoted(name)} is not supported by this mirror call`);
 }
 
 /** Returns the URL with a trailing slash. In a web page it may be relative. */
@@ -32,12 +25,8 @@ export function baseUrl(text: string): string {
 }
 
 export function requestOf(options: Omit<MirrorPageOptions, keyof MirrorReadOptions>): MirrorRequest {
-  const { key, prefix, from, to, limit = 0, continuation, ...others } = options;
-  refuseOthers(others);
-  if ([key, prefix, from ?? to].filter((given) => given !== undefined).length > 1) {
-    throw invalidArgument("specify either key, or prefix, or from and to");
-  }
-  const most = Math.min(countOf(limit, "limit") || PAGE_ENTRIES_MAX, PAGE_ENTRIES_MAX);
+  const { key, prefix, from, to, limit = 0, continuation } = options;
+  const most = Math.min(limit || PAGE_ENTRIES_MAX, PAGE_ENTRIES_MAX);
   if (key !== undefined) {
     const only = latin1(keyOf(key));
     return { range: rangeOfKey(only), limit: most, target: `get?key=${escaped(only)}` };

@@ -47,7 +47,7 @@ export interface MirrorReadOptions extends InvalidOptions {
 /** Options of `Mirror.page`. The keys must be within the mirrored prefix. */
 export interface MirrorPageOptions extends Bounds, MirrorReadOptions {
   /** Only this key. Use either `key`, or `prefix`, or `from` and `to`. */
-  readonly key?: Key | undefined;
+  readonly key?: Key;
   /** The maximum number of entries. A page ends after 1,000 entries or 1 MiB anyway. */
   readonly limit?: number | undefined;
   /** The `continuation` of the previous page. The bounds must stay the same. */

@@ -11,16 +11,17 @@ import { encodeChain, encodeLink } from "../../protocol/membership/view-chain.ts
 import type { ProvenEntry } from "../../protocol/proofs/proof-check.ts";
 import { receiptText } from "../../protocol/proofs/receipt.ts";
 import { refuseCrashMode, type Trust } from "../../protocol/proofs/verify.ts";
-import { AT, countOf, numberOf, textOfKey } from "../base/arguments.ts";
+import { AT, textOfKey } from "../base/arguments.ts";
 import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
+import { guardAsync, guardSync } from "../base/entrance.ts";
 import type { InvalidOptions, Key } from "../base/kv-types.ts";
 import { StoredEntry } from "../commands/entries.ts";
-import { isInvalidEntry, naming, needsStamps, sifted } from "../commands/invalid.ts";
+import { isInvalidEntry, naming, sifted } from "../commands/invalid.ts";
 import { type DownloadLimits, download } from "./download.ts";
 import { type Accepted, MirrorAnswers, viewOf } from "./mirror-answers.ts";
 import { fullnessOf, MirrorOrder } from "./mirror-order.ts";
-import { baseUrl, type MirrorRequest, refuseOthers, requestOf } from "./mirror-requests.ts";
+import { baseUrl, type MirrorRequest, requestOf } from "./mirror-requests.ts";
 import type {
   MirrorEntry,
   MirrorFault,
@@ -30,6 +31,7 @@ import type {
   MirrorRangeOptions,
   MirrorReadOptions,
 } from "./mirror-types.ts";
+import { MIRROR_RANGE, MIRROR_READS } from "./proof-signatures.ts";
 
 /** The pause before mirrors that are behind are asked again. */
 const AGAIN_MS = 200;
@@ -57,16 +59,12 @@ export class Mirror<T = string> {
     options: Omit<MirrorOptions<T>, "cluster" | "views">,
     hasSlowName?: (url: string) => Promise<boolean>,
   ) {
-    const { urls, maxAgeMs = 60_000, minRevision = 0n, timeoutMs = 10_000, codec, onFault, onLag, ...others } = options;
-    refuseOthers(others);
+    const { urls, maxAgeMs = 60_000, minRevision = 0n, timeoutMs = 10_000, codec, onFault, onLag } = options;
     refuseCrashMode(trust.chain.genesis);
-    if (!Array.isArray(urls) || urls.length === 0)
-      throw invalidArgument("urls must be a list of at least one mirror URL");
-    if (![maxAgeMs, timeoutMs].every((ms) => typeof ms === "number" && ms > 0)) {
-      throw invalidArgument("maxAgeMs and timeoutMs must be positive numbers of milliseconds");
-    }
+    if (urls.length === 0 || timeoutMs <= 0)
+      throw invalidArgument("a reader needs a mirror's URL, and a timeout above 0");
     this.#order = new MirrorOrder([...new Set(urls.map(baseUrl))], timeoutMs);
-    this.#answers = new MirrorAnswers(trust, { maxAgeMs, minRevision: numberOf(minRevision) });
+    this.#answers = new MirrorAnswers(trust, { maxAgeMs, minRevision: Number(minRevision) });
     this.#timeoutMs = timeoutMs;
     this.#codec = codec ?? { decode: text as (bytes: Uint8Array) => T };
     this.#onFault = onFault;
@@ -89,7 +87,6 @@ export class Mirror<T = string> {
    * @throws QuorateError RECEIPT_INVALID, STALE, NOT_MIRRORED, MIRROR_UNAVAILABLE, DECODE_FAILED, ABORTED
    */
   async get(key: Key, options: MirrorReadOptions = {}): Promise<MirrorEntry<T> | null> {
-    if (key === undefined) throw invalidArgument("the key is missing");
     return (await this.page({ ...options, key })).entries[0] ?? null;
   }
 
@@ -100,9 +97,9 @@ export class Mirror<T = string> {
    */
   async *range(options: MirrorRangeOptions = {}): AsyncGenerator<MirrorEntry<T>, void, undefined> {
     const { limit = Number.POSITIVE_INFINITY, pageSize = 0, ...rest } = options;
-    const size = countOf(pageSize, "pageSize") || Number.POSITIVE_INFINITY;
+    const size = pageSize || Number.POSITIVE_INFINITY;
     let continuation: string | undefined;
-    for (let left = countOf(limit, "limit"); left > 0;) {
+    for (let left = limit; left > 0;) {
       const page = await this.page({ ...rest, limit: Math.min(left, size), continuation });
       yield* page.entries;
       if (page.continuation === null) return;
@@ -117,10 +114,9 @@ export class Mirror<T = string> {
    */
   async page(options: MirrorPageOptions): Promise<MirrorPage<T>> {
     const { minRevision = 0n, signal, onInvalid, ...keys } = options;
-    needsStamps({ onInvalid });
     const request = requestOf(keys);
     const [order, since] = [this.#order.urls, this.#clock.monotonicMs()];
-    const answer = this.#askAll(request, numberOf(minRevision), signal);
+    const answer = this.#askAll(request, Number(minRevision), signal);
     const { url, head, parts, entries, next } = await answer.catch((error: unknown) => {
       if (signal?.aborted) this.#order.recordAbort({ order, since, now: this.#clock.monotonicMs() });
       throw error;
@@ -240,6 +236,8 @@ export class Mirror<T = string> {
     return Object.assign(entry, { writer: writer === null ? null : hex(writer), timeMs: timeMs || null });
   }
 }
+guardAsync(Mirror.prototype, MIRROR_READS, "mirror.");
+guardSync(Mirror.prototype, MIRROR_RANGE, "mirror.");
 
 function text(bytes: Uint8Array): string {
   const decoded = textOf(bytes);

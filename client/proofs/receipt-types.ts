@@ -6,9 +6,9 @@ import type { Bounds, CallOptions, Key } from "../base/kv-types.ts";
  */
 export interface ReceiptOptions extends Bounds, CallOptions {
   /** One key. If it is absent, the receipt proves that. */
-  readonly key?: Key | undefined;
+  readonly key?: Key;
   /** Several keys and ranges. They may overlap; at most 16 may remain after adjacent ones are merged. */
-  readonly ranges?: readonly (Key | Bounds)[] | undefined;
+  readonly ranges?: readonly (Key | Bounds)[];
   /** Prove the state at this revision, with the revision's time. Defaults to the current state. */
   readonly revision?: bigint | undefined;
   /**

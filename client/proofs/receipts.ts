@@ -14,7 +14,7 @@ import { noteEvidence } from "../../protocol/proofs/note-evidence.ts";
 import { noteKey, receiptText, type SignedNote } from "../../protocol/proofs/receipt.ts";
 import type { Question } from "../../protocol/proofs/sign.ts";
 import { joinedRanges, type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
-import { countOf, numberOf, readRevisionOf, timeoutOf } from "../base/arguments.ts";
+import { readRevisionOf } from "../base/arguments.ts";
 import type { Bounds, CallOptions, Key } from "../base/kv-types.ts";
 import { expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
@@ -34,13 +34,13 @@ export async function takeReceipt(
 ): Promise<Receipt> {
   const { service, clock } = commands;
   const ranges = rangesOf(scope, options);
-  const after = options.changesAfter === undefined ? null : numberOf(options.changesAfter);
-  const graceMs = countOf(options.graceMs ?? 0, "graceMs");
+  const after = options.changesAfter === undefined ? null : Number(options.changesAfter);
+  const graceMs = options.graceMs ?? 0;
   const named = readRevisionOf(options.revision);
   if (named !== 0 && after !== null && after > named)
     throw invalidArgument("changesAfter must not be greater than revision");
   if (service.view.mode === "cft") throw declinedError("CRASH_MODE");
-  const endMs = clock.monotonicMs() + timeoutOf(options.timeoutMs ?? service.polling.timeoutMs);
+  const endMs = clock.monotonicMs() + (options.timeoutMs ?? service.polling.timeoutMs);
   const left = (): CallOptions => ({ signal: options.signal, timeoutMs: Math.max(1, endMs - clock.monotonicMs()) });
   for (let attempt = 1; ; attempt++) {
     const { revision, timeMs } = named === 0 ? await now(commands, left()) : { revision: named, timeMs: null };
@@ -78,17 +78,7 @@ function futureRevision(newest: number, wanted: number): QuorateError {
 }
 
 function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
-  const { key, ranges, prefix, from, to } = options;
-  const ways = [key, ranges, prefix ?? from ?? to].filter((way) => way !== undefined);
-  if (ways.length > 1) throw invalidArgument("specify only one of key, ranges, prefix, or from and to");
-  if (ranges !== undefined && !Array.isArray(ranges))
-    throw invalidArgument("ranges must be a list of keys and of { prefix } or { from, to }");
-  const asked: readonly (Key | Bounds)[] = ranges ?? [key ?? options];
-  if (asked.some(lacksItsKey)) {
-    throw invalidArgument(
-      'the key or its bounds are undefined, or ranges contains { key } instead of the key itself; for all keys, use prefix: ""',
-    );
-  }
+  const asked: readonly (Key | Bounds)[] = options.ranges ?? [options.key ?? options];
   const joined = joinedRanges(asked.map((one) => rangeOf(scope, one)));
   if (joined.length === 0)
     throw invalidArgument("the range is empty, so a receipt would prove nothing; from must be less than to");
@@ -96,19 +86,6 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   throw invalidArgument(
     `a receipt has at most ${NOTE_RANGES_MAX} separate ranges, not ${joined.length}; use prefixes, or several receipts`,
   );
-}
-
-/**
- * Detects `{ key }` passed as bounds, and undefined bounds, which would select all keys and leak the whole store into
- * the receipt.
- */
-function lacksItsKey(one: Key | Bounds): boolean {
-  if (typeof one !== "object" || one === null || !["key", "prefix", "from", "to"].some((name) => name in one))
-    return false;
-  const { prefix, from, to } = one as Bounds;
-  if (prefix !== undefined) return false;
-  if (from?.length === 0 && to === undefined) return true;
-  return (from ?? to) === undefined || ("from" in one && from === undefined) || ("to" in one && to === undefined);
 }
 
 export function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {

@@ -1,12 +1,10 @@
 /** A verifier's trust anchors: the cluster file and the saved views. */
-import { isBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import type { VerifyingCrypto } from "../../protocol/crypto/contract.ts";
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import { decodeChain, ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Trust } from "../../protocol/proofs/verify.ts";
-import { CALL } from "../base/options.ts";
 
 /** What a verifier trusts. */
 export interface VerifyOptions {
@@ -25,21 +23,14 @@ export interface VerifyReceiptOptions extends VerifyOptions {
 }
 
 /** @throws QuorateError CONFIG_INVALID */
-export function trustOf(crypto: VerifyingCrypto, { cluster, views, ...others }: VerifyOptions): Trust {
-  // Ignoring a misspelt `views` would make retired keys valid again.
-  const unknown = Object.entries(others).find(
-    ([name, value]) => value !== undefined && !Object.hasOwn(CALL, name),
-  )?.[0];
-  if (unknown !== undefined) {
-    throw new QuorateError("CONFIG_INVALID", `there is no option "${unknown}"; the options are cluster and views`);
-  }
+export function trustOf(crypto: VerifyingCrypto, { cluster, views }: VerifyOptions): Trust {
   const parsed = clusterFileSchema.safeParse(typeof cluster === "string" ? jsonOf(cluster) : cluster);
   if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `cluster: ${firstIssue(parsed.error)}`);
   const { genesis, view } = clusterOf(crypto, parsed.data);
   if (views === undefined || views === null) return { crypto, genesis, chain: ViewChain.of(view) };
   // Ignoring a damaged file would make retired keys valid again.
-  const chain = isBytes(views) ? decodeChain(crypto, view, views) : null;
-  if (chain === null || isRejection(chain)) {
+  const chain = decodeChain(crypto, view, views);
+  if (isRejection(chain)) {
     throw new QuorateError("CONFIG_INVALID", "views: must be the unchanged bytes of this cluster's cluster.json.views");
   }
   return { crypto, genesis, chain };

@@ -1,6 +1,6 @@
 /** Verifies a receipt without a connection, and reports what it proves. */
 
-import { bytesOf, type Digest, hex, isBytes, latin1, textOf } from "../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, hex, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import type { VerifyingCrypto } from "../../protocol/crypto/contract.ts";
@@ -12,6 +12,8 @@ import { withSavedText } from "../../protocol/proofs/saved-text.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { type CheckedNote, checkNote, type Trust, withQuorum } from "../../protocol/proofs/verify.ts";
 import { keyOf, textOfKey } from "../base/arguments.ts";
+import { KEY } from "../base/kinds.ts";
+import type { VerifyReceiptOptions } from "./trust.ts";
 
 /** What a put and a deletion in a receipt have in common. */
 export interface ReceiptChange {
@@ -102,14 +104,8 @@ export interface VerifiedReceipt {
 export function verifiedReceipt(
   trust: Trust,
   saved: string | Uint8Array,
-  { formerView = false } = {},
+  { formerView = false }: Pick<VerifyReceiptOptions, "formerView"> = {},
 ): VerifiedReceipt {
-  if (typeof saved !== "string" && !isBytes(saved)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      "a receipt must be a string or a Uint8Array, such as the `text` of kv.receipt()",
-    );
-  }
   return withSavedText(saved, (text) => {
     const parts = parseReceipt(text);
     const receipt = receiptOf(trust.crypto, checkNote(trust, parts), parts);
@@ -143,7 +139,7 @@ export function receiptOf(crypto: VerifyingCrypto, checked: CheckedNote, parts: 
     current,
     views: encodeChain(chain),
     get(key) {
-      const wanted = latin1(keyOf(key));
+      const wanted = latin1(keyOf(KEY(key, "key", "receipt.get") as typeof key));
       if (!inRanges(ranges, wanted)) {
         throw new QuorateError("INVALID_ARGUMENT", "the receipt says nothing about this key: it is outside its ranges");
       }

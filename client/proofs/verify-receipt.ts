@@ -1,5 +1,8 @@
 /** `verifyReceipt` with the portable cryptography, for browsers. */
+// biome-ignore-all lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
+
 import { verifyingCrypto } from "../../protocol/crypto/portable.ts";
+import { VERIFY_RECEIPT } from "./proof-signatures.ts";
 import { trustOf, type VerifyReceiptOptions } from "./trust.ts";
 import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";
 
@@ -10,6 +13,6 @@ import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";
  *   `views`
  */
 export function verifyReceipt(text: string | Uint8Array, options: VerifyReceiptOptions): VerifiedReceipt {
-  const { formerView = false, ...trusted } = options;
-  return verifiedReceipt(trustOf(verifyingCrypto, trusted), text, { formerView });
+  [text, options] = VERIFY_RECEIPT.admit<[typeof text, typeof options]>(arguments);
+  return verifiedReceipt(trustOf(verifyingCrypto, options), text, options);
 }

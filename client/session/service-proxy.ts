@@ -1,15 +1,16 @@
 /** `ServiceProxy` sends opaque commands to a replicated service (docs/guides/own-service.md). `Kv` is built on it. */
 
-import { hex, isBytes } from "../../protocol/base/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { decodeResults } from "../../protocol/store/commands.ts";
-import { deadlineOf, timeoutOf } from "../base/arguments.ts";
+import { deadlineOf } from "../base/arguments.ts";
+import { CALL_OPTIONS, guardAsync, guardSync } from "../base/entrance.ts";
 import type { RequestId } from "../base/errors.ts";
+import { FUNCTION } from "../base/kinds.ts";
 import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts";
-import { CALL, checkOptions, invalidCall, kindOf } from "../base/options.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
@@ -18,6 +19,7 @@ import type { Polls } from "../requests/polls.ts";
 import type { Wanted } from "../watch/stream.ts";
 import type { Subscription } from "../watch/watches.ts";
 import type { RevisionFloor } from "./revision-floor.ts";
+import { CANCELLABLE_INVOCATIONS, INVOCATIONS, REQUEST_ID } from "./service-signatures.ts";
 import type { Session, SubmitOptions } from "./session.ts";
 
 /** Options of every command. */
@@ -138,9 +140,8 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws QuorateError REQUEST_TOO_LARGE, BUSY, DEADLINE, STORAGE_FULL, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE (the
    *   command was not sent)
    */
-  async invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
-    const bytes = checkedCommand("invokeOrdered", command, options, ORDERED);
-    return this.#submit(bytes, () => this.#ordered(options, { everybody: true }));
+  invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    return this.order(command, options, true);
   }
 
   /**
@@ -148,9 +149,8 @@ export class ServiceProxy implements AsyncDisposable {
    * saves traffic. If that replica withholds the bytes, the client sends the request again.
    * @throws the errors of `invokeOrdered`
    */
-  async invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
-    const bytes = checkedCommand("invokeOrderedHashed", command, options, ORDERED);
-    return this.#submit(bytes, () => this.#ordered(options, { everybody: false }));
+  invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    return this.order(command, options);
   }
 
   /**
@@ -160,18 +160,16 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws QuorateError INVALID_ARGUMENT, REQUEST_TOO_LARGE, BUSY, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED,
    * CLOSED
    */
-  async invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
-    const bytes = checkedCommand("invokeUnordered", command, options, UNORDERED);
-    return this.#submit(bytes, () => this.#unordered(options, { everybody: true }));
+  invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+    return this.ask(command, options, true);
   }
 
   /**
    * Like `invokeUnordered`, but only one replica sends a result above 1 KiB in full; the others send its digest.
    * @throws the errors of `invokeUnordered`
    */
-  async invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
-    const bytes = checkedCommand("invokeUnorderedHashed", command, options, UNORDERED);
-    return this.#submit(bytes, () => this.#unordered(options, { everybody: false }));
+  invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+    return this.ask(command, options);
   }
 
   /**
@@ -179,10 +177,8 @@ export class ServiceProxy implements AsyncDisposable {
    * command.
    */
   invokeOrderedAsync(command: Uint8Array, options: OrderedOptions & { hashed?: boolean } = {}): OrderedInvocation {
-    const bytes = checkedCommand("invokeOrderedAsync", command, options, { ...ORDERED, hashed: true });
-    const everybody = options.hashed !== true;
-    const invocation = this.#invocation(options, async (signal) =>
-      this.#session.submit(bytes, this.#ordered({ ...options, signal }, { everybody })),
+    const invocation = this.#invocation(options, (signal) =>
+      this.order(command, { ...options, signal }, !options.hashed),
     );
     return { ...invocation, outcome: (asking) => this.#outcomeOf(invocation.result, asking) };
   }
@@ -192,11 +188,7 @@ export class ServiceProxy implements AsyncDisposable {
    * command.
    */
   invokeUnorderedAsync(command: Uint8Array, options: UnorderedOptions & { hashed?: boolean } = {}): Invocation {
-    const bytes = checkedCommand("invokeUnorderedAsync", command, options, { ...UNORDERED, hashed: true });
-    const everybody = options.hashed !== true;
-    return this.#invocation(options, (signal) =>
-      this.#submit(bytes, () => this.#unordered({ ...options, signal }, { everybody })),
-    );
+    return this.#invocation(options, (signal) => this.ask(command, { ...options, signal }, !options.hashed));
   }
 
   /**
@@ -205,17 +197,9 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws QuorateError INVALID_ARGUMENT; TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: retry
    */
   async outcome(requestId: RequestId, options: CallOptions = {}): Promise<ServiceOutcome> {
-    checkOptions("outcome", options, CALL);
     const { session, sequence, index = 0 } = requestId;
-    if (!Number.isSafeInteger(session) || session < 1 || !Number.isSafeInteger(sequence) || sequence < 1) {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        "a request id must have a session and a sequence number, both positive integers",
-      );
-    }
     const { timeoutMs = this.#timeoutMs, signal } = options;
-    const asked = { timeoutMs: timeoutOf(timeoutMs), signal };
-    const resolution = await this.#session.resolve({ session, sequence }, asked);
+    const resolution = await this.#session.resolve({ session, sequence }, { timeoutMs, signal });
     if (resolution.type !== "replied") return resolution;
     const status = REPLY_STATUSES[resolution.status];
     const results = decoded(() => decodeResults(resolution.results));
@@ -258,61 +242,35 @@ export class ServiceProxy implements AsyncDisposable {
     return this.close();
   }
 
-  #ordered(options: OrderedOptions, { everybody }: { everybody: boolean }): SubmitOptions {
-    const { timeoutMs = this.#timeoutMs, deadlineMs, signal, onReply } = options;
-    return {
-      lane: "write",
-      timeoutMs: timeoutOf(timeoutMs),
-      deadlineMs: deadlineOf(deadlineMs),
-      extendable: options.timeoutMs === undefined,
-      signal,
-      onReply,
-      tally: options.tally,
-      everybody,
-    };
+  /** @internal Orders a command that stays unchanged. Unless `everybody` is set, one replica sends a large result. */
+  order(command: Uint8Array, options: OrderedOptions, everybody = false): Promise<Uint8Array> {
+    const { timeoutMs = this.#timeoutMs, signal, onReply, tally } = options;
+    const deadlineMs = deadlineOf(options.deadlineMs);
+    const extendable = options.timeoutMs === undefined;
+    const how: SubmitOptions = { lane: "write", timeoutMs, deadlineMs, extendable, signal, onReply, tally, everybody };
+    return this.#session.submit(command, how);
   }
 
-  /**
-   * Invalid options reject the promise like every other error. An async function would resolve a second promise with
-   * the bytes, which is slow.
-   */
-  #submit(command: Uint8Array, readOptions: () => SubmitOptions): Promise<Uint8Array> {
-    try {
-      return this.#session.submit(command, readOptions());
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-
-  #unordered(options: UnorderedOptions, { everybody }: { everybody: boolean }): SubmitOptions {
-    const { timeoutMs = this.#timeoutMs, signal, crowdedOut, immutable, onReply } = options;
-    const lane = this.#laneOf(options);
-    return {
+  /** @internal Like `order`, for a command that changes nothing. */
+  ask(command: Uint8Array, options: UnorderedOptions, everybody = false): Promise<Uint8Array> {
+    const { timeoutMs = this.#timeoutMs, consistency = this.#consistency, ordered, signal, onReply, tally } = options;
+    if (ordered && consistency === "local")
+      return Promise.reject(new QuorateError("INVALID_ARGUMENT", "a read can be either local or ordered, not both"));
+    const lane = consistency === "local" ? "local" : ordered ? "read" : "query";
+    const extendable = options.timeoutMs === undefined && lane !== "local";
+    const { crowdedOut, immutable } = options;
+    const how: SubmitOptions = {
       lane,
-      timeoutMs: timeoutOf(timeoutMs),
-      extendable: options.timeoutMs === undefined && lane !== "local",
+      timeoutMs,
+      extendable,
       signal,
       crowdedOut,
       immutable,
       onReply,
-      tally: options.tally,
+      tally,
       everybody,
     };
-  }
-
-  #laneOf({ consistency = this.#consistency, ordered = false }: UnorderedOptions): SubmitOptions["lane"] {
-    switch (consistency) {
-      case "local":
-        if (ordered) throw new QuorateError("INVALID_ARGUMENT", "a read can be either local or ordered, not both");
-        return "local";
-      case "linearizable":
-        return ordered ? "read" : "query";
-      default:
-        throw new QuorateError(
-          "INVALID_ARGUMENT",
-          `consistency must be "linearizable" or "local", not "${consistency}"`,
-        );
-    }
+    return this.#session.submit(command, how);
   }
 
   #invocation({ signal }: InvokeOptions, submit: (signal: AbortSignal) => Promise<Uint8Array>): Invocation {
@@ -339,17 +297,5 @@ export class ServiceProxy implements AsyncDisposable {
     }
   }
 }
-
-const ORDERED = { ...CALL, onReply: true, deadlineMs: true };
-const UNORDERED = { ...CALL, onReply: true, consistency: true, ordered: true, crowdedOut: true, immutable: true };
-
-/** Skips the commands of `Kv`, which have an internal option: their callers' options are already checked. */
-function checkedCommand(call: string, command: Uint8Array, options: InvokeOptions, known: object): Uint8Array {
-  const isOwn = typeof options === "object" && options !== null && "tally" in options;
-  if (isOwn) return command;
-  checkOptions<object>(call, options, known);
-  if (!isBytes(command))
-    throw invalidCall(call, `expects a Uint8Array, not ${kindOf(command)}; encode the command first`);
-  // The command is sent later, when the caller may have reused its buffer.
-  return new Uint8Array(command);
-}
+guardAsync(ServiceProxy.prototype, { ...INVOCATIONS, outcome: { requestId: REQUEST_ID, options: CALL_OPTIONS } });
+guardSync(ServiceProxy.prototype, { ...CANCELLABLE_INVOCATIONS, onQuorum: { listener: FUNCTION } });

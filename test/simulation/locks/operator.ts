@@ -63,7 +63,7 @@ export class Operator {
     const server = random.pick(this.#servers);
     const attach = (id: string | undefined): Promise<unknown> => {
       // Only the API servers may use a chosen id.
-      if (random.chance(0.5)) return this.#kv.put(key, "rewritten", { lease: id });
+      if (random.chance(0.5)) return this.#kv.put(key, "rewritten", id === undefined ? {} : { lease: id });
       return server.kv.put(put(key, "rewritten", id ? Long.fromString(id, true, 16).toSigned() : Long.ZERO));
     };
     const running = ledger.grants.filter(({ ended }) => !ended);

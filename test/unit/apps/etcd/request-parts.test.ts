@@ -63,7 +63,8 @@ test.for([
   const parse = vi.spyOn(JSON, "parse");
   onTestFinished(() => parse.mockRestore());
   await expect(requestsIn(TXN, bodyOf(text)).next()).rejects.toThrow(TOO_MANY);
-  expect(parse).not.toHaveBeenCalled();
+  // The test runner parses JSON too, when it loads a module or a source map.
+  expect(parse.mock.calls.filter(([parsed]) => String(parsed).startsWith(text.slice(0, 12)))).toHaveLength(0);
 });
 
 test("the requests of a large WebSocket message are cut out as they are needed", async () => {

@@ -209,7 +209,7 @@ test("a restore waits while the history is full, and says so once", async () => 
   const kv = clientOf(cluster, "alice");
   const { changes } = await preview(kv, "p/", { "p/a": "then" });
   const full = new QuorateError("HISTORY_FULL", "retry later");
-  vi.spyOn(kv.service, "invokeOrderedHashed").mockRejectedValueOnce(full).mockRejectedValueOnce(full);
+  vi.spyOn(kv.service, "order").mockRejectedValueOnce(full).mockRejectedValueOnce(full);
   const said: string[] = [];
   await Promise.all([makeChanges(kv, [changes], (why) => said.push(why)), vi.runAllTimersAsync()]);
   expect([said, cluster.value("p/a")]).toEqual([["retry later"], "then"]);

@@ -61,13 +61,11 @@ describe("kv txn text input", () => {
     await fc.assert(
       fc.property(fc.string({ minLength: 1, unit: "grapheme" }), fc.string({ unit: "grapheme" }), (key, value) => {
         const { success } = read(`put ${JSON.stringify(key)} ${JSON.stringify(value)}`);
-        expect(success).toEqual([op.put(utf8(key), utf8(value), { lease: undefined })]);
+        expect(success).toEqual([op.put(utf8(key), utf8(value))]);
       }),
     );
-    expect(read(`put '--prefix' "@file"`).success).toEqual([
-      op.put(utf8("--prefix"), utf8("@file"), { lease: undefined }),
-    ]);
-    expect(read("put it's 'C:\\x'").success).toEqual([op.put(utf8("it's"), utf8("C:\\x"), { lease: undefined })]);
+    expect(read(`put '--prefix' "@file"`).success).toEqual([op.put(utf8("--prefix"), utf8("@file"))]);
+    expect(read("put it's 'C:\\x'").success).toEqual([op.put(utf8("it's"), utf8("C:\\x"))]);
   });
 
   test.each([
@@ -201,7 +199,7 @@ describe("kv txn JSON input", () => {
     };
     const { conditions, success } = read(JSON.stringify(json));
     expect(conditions).toEqual([expect.objectContaining({ of: Buffer.from(key), operand: Buffer.from(key) })]);
-    expect(success).toEqual([op.put(Buffer.from(key), Buffer.from(key), { lease: undefined })]);
+    expect(success).toEqual([op.put(Buffer.from(key), Buffer.from(key))]);
   });
 
   test.each([

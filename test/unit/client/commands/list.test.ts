@@ -78,9 +78,9 @@ test.each([
 ])("folders of %i keys, %i in all, take %i requests", async (size, folders, requests) => {
   const keys = Array.from({ length: size * folders }, (_, at) => `${Math.floor(at / size)}/${at}`);
   const kv = clientOf(holding(LEVEL_NEWEST, keys, "v".repeat(300)), "alice");
-  const calls = [vi.spyOn(kv.service, "invokeUnordered"), vi.spyOn(kv.service, "invokeUnorderedHashed")];
+  const calls = vi.spyOn(kv.service, "ask");
   expect(await all(kv.list())).toHaveLength(folders);
-  expect(calls.flatMap(({ mock }) => mock.calls)).toHaveLength(requests);
+  expect(calls.mock.calls).toHaveLength(requests);
 });
 
 test("folders continue on the next page when their names fill one", async () => {

@@ -103,8 +103,8 @@ test("a watch does not deliver a change whose writer one replica forged, even if
 
 test("the SDK's lookup of writer names drops a name with control characters and rejects a malformed client id", async () => {
   const answers = ["bob/app", "\u001b[2Jalice"];
-  const invokeUnordered = async () => encodeStoreResult({ type: "name", name: answers.shift() ?? "again" });
-  const names = new WriterNames({ service: { invokeUnordered } as unknown as ServiceProxy });
+  const ask = async () => encodeStoreResult({ type: "name", name: answers.shift() ?? "again" });
+  const names = new WriterNames({ service: { ask } as unknown as ServiceProxy });
   const [bob, liar] = ["b".repeat(64), "c".repeat(64)];
   const found = [await names.of(bob), await names.of(liar), await names.of(null)];
   expect(found).toEqual(["bob/app", null, null]);

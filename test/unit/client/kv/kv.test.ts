@@ -88,7 +88,7 @@ describe("writes through the SDK", () => {
       kv.get("a", { timeoutMs: text }),
       kv.put("a", "", { deadlineMs: Number.NaN }),
       kv.service.invokeOrdered(new Uint8Array(1), { timeoutMs: text }),
-      kv.service.invokeOrderedAsync(new Uint8Array(1), { timeoutMs: text }).result,
+      (async () => kv.service.invokeOrderedAsync(new Uint8Array(1), { timeoutMs: text }).result)(),
       kv.outcome({ session: 1, sequence: 1 }, { timeoutMs: text }),
       ...[{ limit: Number.NaN }, { limit: -1 }, { limit: text }, { pageSize: 0.5 }].map(all),
     ];

@@ -64,9 +64,9 @@ describe.each(Object.entries({ update, transact }))("kv.%s", (_, call) => {
     "steady conflicts end a timeoutMs of %i between two writes",
     async (timeoutMs) => {
       const { kv, clock, work } = await contended(Array(100).fill(10));
-      const send = kv.service.invokeOrderedHashed.bind(kv.service);
+      const send = kv.service.order.bind(kv.service);
       // A write with a timeout is the call's own. It takes 100 ms.
-      vi.spyOn(kv.service, "invokeOrderedHashed").mockImplementation(async (command, options) => {
+      vi.spyOn(kv.service, "order").mockImplementation(async (command, options) => {
         expect(options?.timeoutMs ?? 100).toBeGreaterThanOrEqual(100);
         if (options?.timeoutMs) await sleep(clock, 100);
         return send(command, options);
@@ -110,7 +110,7 @@ describe("while the function runs", () => {
 
   test("a function that kv.transact has abandoned cannot read any more", async () => {
     const { kv, clock } = await contended([]);
-    const send = vi.spyOn(kv.service, "invokeUnorderedHashed");
+    const send = vi.spyOn(kv.service, "ask");
     let read: Promise<unknown> | undefined;
     const call = kv.transact(
       async (tx) => {
@@ -145,9 +145,9 @@ describe("while the function runs", () => {
 
   test("no commit is sent if the lease for a TTL comes too late", async () => {
     const { kv, clock } = await contended([]);
-    const send = kv.service.invokeUnorderedHashed.bind(kv.service);
+    const send = kv.service.ask.bind(kv.service);
     // The event loop is blocked while the answer arrives.
-    vi.spyOn(kv.service, "invokeUnorderedHashed").mockImplementationOnce((...given) =>
+    vi.spyOn(kv.service, "ask").mockImplementationOnce((...given) =>
       send(...given).finally(() => {
         clock.now += 400;
       }),

@@ -56,10 +56,10 @@ test("a transaction refuses what is no operation or condition, and advises sprea
     for (const wrong of [[PUT], undefined, null, false, "a", { type: "set" }]) {
       const error = {
         code: "INVALID_ARGUMENT",
-        message: expect.stringMatching(Array.isArray(wrong) ? "spread" : "create one"),
+        message: expect.stringMatching(Array.isArray(wrong) ? "spread" : "such as"),
       };
-      for (const txn of [kv.txn().do(wrong as never), kv.txn().if(wrong as never)])
-        await expect(txn.commit()).rejects.toMatchObject(error);
+      for (const method of ["do", "if"] as const)
+        expect(() => kv.txn()[method](wrong as never)).toThrow(expect.objectContaining(error));
     }
   }));
 
@@ -130,7 +130,7 @@ test("a commit says that it was executed if the codec rejects one of its results
 test("an undefined bound gives no receipt of all keys, and 0 is no expiry or deadline that never comes", async () => {
   const { kv } = await connectedToService();
   for (const options of [{ prefix: undefined }, { ranges: ["a", { from: undefined }] }])
-    await expect(kv.receipt(options)).rejects.toThrow("its bounds are undefined");
+    await expect(kv.receipt(options as never)).rejects.toThrow("got an undefined");
   const identity = newIdentity();
   await expect(kv.addClient({ identity, name: "a/b", read: ["a"], expiresMs: 0 })).rejects.toThrow("omit it");
   expect(deadlineOf(0)).toBe(1);

@@ -160,11 +160,11 @@ describe("ranges in kv.transact", () => {
         [`did not await tx.${method}()`, (tx) => [tx[method](kv), tx.get(kv, "a").then(() => tx.get(kv, "b"))][1]],
         ['has no option "revision"', (tx) => tx[method](kv, { revision: 1n } as never)],
         ["expects an object", (tx) => tx[method](kv, "in/" as never)],
-        ["must be a Kv", (tx) => tx[method](IN as never)],
+        ["expects a Kv", (tx) => tx[method](IN as never)],
         [
           "no answer",
           (tx) => {
-            vi.spyOn(kv.service, "invokeUnorderedHashed").mockRejectedValueOnce(new Error("no answer"));
+            vi.spyOn(kv.service, "ask").mockRejectedValueOnce(new Error("no answer"));
             return tx[method](kv).catch(() => 0);
           },
         ],

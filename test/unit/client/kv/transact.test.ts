@@ -94,10 +94,10 @@ describe("kv.transact", () => {
 
   scenario("repeats a concurrent first read that saw another revision", async ({ kv }) => {
     await kv.put("a", "old");
-    const send = kv.service.invokeUnorderedHashed.bind(kv.service);
+    const send = kv.service.ask.bind(kv.service);
     const seen = await kv.transact((tx) => {
       const first = tx.get(kv, "b");
-      vi.spyOn(kv.service, "invokeUnorderedHashed").mockImplementationOnce(async (...given) => {
+      vi.spyOn(kv.service, "ask").mockImplementationOnce(async (...given) => {
         await first;
         await kv.put("a", "new");
         return send(...given);
@@ -109,7 +109,7 @@ describe("kv.transact", () => {
 
   scenario("asks a quorum on a local connection", async ({ cluster, clock }) => {
     const local = await opened(cluster, clock, { consistency: "local" });
-    const reads = vi.spyOn(local.service, "invokeUnorderedHashed");
+    const reads = vi.spyOn(local.service, "ask");
     await local.transact((tx) => tx.get(local, "a"), { if: compare("b").missing() });
     expect(reads.mock.calls.map(([, options]) => options?.consistency)).toEqual(["linearizable", "linearizable"]);
   });
@@ -288,7 +288,7 @@ describe("kv.transact", () => {
 
   scenario("refuses a timeout that is not a number", async ({ kv }) => {
     for (const timeoutMs of ["5000", null] as never[])
-      await expect(kv.transact((tx) => tx.put(kv, "a", "1"), { timeoutMs })).rejects.toThrow("must be a number");
+      await expect(kv.transact((tx) => tx.put(kv, "a", "1"), { timeoutMs })).rejects.toThrow("expects a number");
   });
 
   scenario("refuses a tx whose function has returned or thrown", async ({ kv }) => {

@@ -1,9 +1,10 @@
 /** Transactions in the SDK: results and their types, conditions, nesting, validation and unknown outcomes. */
+
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { json } from "../../../../client/base/codecs.ts";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { Deleted, DeletedRange, Entry, KeyEntry, Page, Written } from "../../../../client/base/kv-types.ts";
-import type { Condition, Counted, TxnResult } from "../../../../client/commands/txn-types.ts";
+import type { Condition, Counted, Operation, TxnResult } from "../../../../client/commands/txn-types.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX } from "../../../../protocol/base/limits.ts";
 import { behaviours } from "../fake-replicas.ts";
@@ -192,18 +193,24 @@ describe("a rejected SDK transaction", () => {
     const deepest = kv.txn().do(kv.txn().do(two));
     const nested = (depth: number): typeof two =>
       depth === 2 ? two : (kv.txn().do(nested(depth - 1)) as unknown as typeof two);
+    const deep = (around: (inner: Operation<string>) => Operation<string>) =>
+      kv.txn().do(Array.from({ length: 20_000 }).reduce<Operation<string>>(around, op.get("a")));
     const wrong = [
-      [kv.txn().do(op.put("", "1")), "KEY_EMPTY"],
-      [kv.txn().do(op.put("a", 1 as unknown as string)), "INVALID_ARGUMENT"],
-      [kv.txn().do(op.put("a", "", { lease: "7" })), "INVALID_ARGUMENT"],
-      [kv.txn().do(op.page({ limit: -1 })), "INVALID_ARGUMENT"],
-      [kv.txn().if(compare("a").version("=", 1 as unknown as bigint)), "INVALID_ARGUMENT"],
-      [kv.txn().if(compare("a").version("==" as "=", 1n)), "INVALID_ARGUMENT"],
-      [kv.txn().do(...many, ...many), "TXN_TOO_LARGE"],
-      [kv.txn().do(...Array.from({ length: 10 }, () => kv.txn().do(...many))), "TXN_TOO_LARGE"],
-      [nested(TXN_DEPTH_MAX + 1), "TXN_TOO_LARGE"],
+      [() => kv.txn().do(op.put("", "1")), "KEY_EMPTY"],
+      [() => kv.txn().do(op.put("a", 1 as unknown as string)), "INVALID_ARGUMENT"],
+      [() => kv.txn().do(op.put("a", "", { lease: "7" })), "INVALID_ARGUMENT"],
+      [() => kv.txn().do(op.page({ limit: -1 })), "INVALID_ARGUMENT"],
+      [() => kv.txn().if(compare("a").version("=", 1 as unknown as bigint)), "INVALID_ARGUMENT"],
+      [() => kv.txn().if(compare("a").version("==" as "=", 1n)), "INVALID_ARGUMENT"],
+      [() => kv.txn().do(...many, ...many), "TXN_TOO_LARGE"],
+      [() => kv.txn().do(...Array.from({ length: 10 }, () => kv.txn().do(...many))), "TXN_TOO_LARGE"],
+      [() => nested(TXN_DEPTH_MAX + 1), "TXN_TOO_LARGE"],
+      [() => deep((inner) => kv.txn().do(inner)), "TXN_TOO_LARGE"],
+      [() => deep((inner) => kv.txn().do(inner, inner)), "TXN_TOO_LARGE"],
+      [() => deep((inner) => ({ type: "txn", conditions: [], success: [inner], failure: [] })), "TXN_TOO_LARGE"],
     ] as const;
-    for (const [txn, code] of wrong) expect(await errorOf(clock, txn.commit())).toMatchObject({ code });
+    for (const [txn, code] of wrong)
+      expect(await errorOf(clock, (async () => txn().commit())())).toMatchObject({ code });
     expect(store.seen).toHaveLength(0);
     expect(await awaitResult(clock, deepest.commit())).toMatchObject({ succeeded: true });
     expect(await awaitResult(clock, one.do(...many.slice(1)).commit())).toMatchObject({ succeeded: true });

@@ -2,9 +2,9 @@
 import { describe, expect, test, vi } from "vitest";
 import { Administration } from "../../../../admin/administration.ts";
 import { Governance } from "../../../../admin/governance.ts";
-import { jointStep } from "../../../../admin/route/joint-steps.ts";
-import { checkChange } from "../../../../admin/route/options.ts";
-import { compare, json, type Kv, op } from "../../../../client/index.ts";
+import { type JointChange, jointStep } from "../../../../admin/route/joint-steps.ts";
+import { CHANGE } from "../../../../admin/signatures.ts";
+import { bytes, compare, json, type Kv, op } from "../../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
@@ -37,6 +37,8 @@ async function filled() {
     (await awaitResult(clock, kv.page(), 100)).entries.map(({ key }) => key).filter((key) => KEYS.includes(key));
   return { clock, cluster, kv, fill, run, left };
 }
+
+const proposed = (change: object) => CHANGE(change, "change", "propose") as JointChange;
 
 type Method = (...given: unknown[]) => unknown;
 const methodOf = (owner: object, name: string): Method => (Reflect.get(owner, name) as Method).bind(owner);
@@ -149,11 +151,11 @@ test.each(Object.entries(METHODS))(
     }
     for (const [wrong, kind] of [
       [7n, "a value of type bigint"],
-      [60, "a value of type number"],
+      [60, "60"],
       [["k"], "a value of type Array"],
       [Promise.resolve({}), "a value of type Promise"],
     ])
-      expect(await refusalOf(wrong)).toBe(`INVALID_ARGUMENT ${name}() expects an object, not ${kind}`);
+      expect(await refusalOf(wrong)).toMatch(new RegExp(`^INVALID_ARGUMENT ${name}\\(\\) expects .*, not ${kind}$`));
     // A watch or lock that is not aborted waits until the connection is closed.
     for (const missing of [undefined, null]) void refusalOf(missing);
     expect(await left()).toEqual(KEYS);
@@ -167,7 +169,7 @@ describe("deleting a range", () => {
     else: (kv, operation) => kv.txn().if(compare("k").exists()).else(operation).commit(),
     nested: (kv, operation) => kv.txn().do(kv.txn().do(operation)).commit(),
     namespace: (kv, operation) => kv.namespace("in/").txn().do(operation).commit(),
-    joint: (_, operation) => jointStep({ type: "write", do: [operation] }),
+    joint: (_, operation) => jointStep(proposed({ type: "write", do: [operation] })),
   };
   const NO_BOUNDS = [
     ...[undefined, null, "cache/", "", 7, true, () => "cache/", [], ["a", "b"], new Uint8Array(0), Uint8Array.of(1)],
@@ -254,27 +256,27 @@ test.each<[string, (kv: Kv<string>) => unknown]>([
   ["put() takes no further argument", (kv) => methodOf(kv, "put")("a", "1", undefined, { ttl: 5 })],
   ["exists() takes no further argument", () => methodOf(compare("a"), "exists")(false)],
   ["compare() takes no further argument", () => methodOf({ compare }, "compare")("a", "b")],
-  ["namespace() takes one prefix", (kv) => methodOf(kv, "namespace")("tenants/", 7)],
+  ["namespace() takes no further argument", (kv) => methodOf(kv, "namespace")("tenants/", 7)],
   ["expects true or false for reverse", (kv) => kv.page({ reverse: "false" as never })],
   ['or "local" for consistency', (kv) => kv.get("a", { consistency: "serializable" as never })],
   ["getMany() expects an array", (kv) => kv.getMany(new Set("a") as never)],
   ["txn() takes no further argument", (kv) => methodOf(kv, "txn")(compare("k").missing())],
   ["cas() takes no further argument", (kv) => methodOf(kv, "cas")("k", { expect: 0n, value: "v" }, { ttl: 60 })],
   [
-    'op.delete() has no option "ifRevision"; in a transaction, pass conditions to if()',
+    'do() has no option "ifRevision"; in a transaction, pass conditions to if()',
     (kv) =>
       kv
         .txn()
         .do({ ...op.delete("k"), ifRevision: 1n })
         .commit(),
   ],
+  ['propose() has no option "ifNew"', () => proposed({ type: "write", do: [{ ...op.put("k", "v"), ifNew: true }] })],
   [
-    'op.put() has no option "ifNew"',
-    () => jointStep({ type: "write", do: [{ ...op.put("k", "v"), ifNew: true } as never] }),
+    'propose() has no option "conditions"',
+    () => CHANGE({ type: "write", do: [], conditions: [] }, "change", "propose"),
   ],
-  ['propose() has no option "conditions"', () => checkChange({ type: "write", do: [], conditions: [] } as never)],
-  ["propose() got no bytes", () => checkChange({ type: "quota", party: "bob" } as never)],
-  ["propose() got no kind", () => checkChange({ type: "rule", prefix: "a" } as never)],
+  ["propose() got no bytes", () => CHANGE({ type: "quota", party: "bob" }, "change", "propose")],
+  ["propose() got no kind", () => CHANGE({ type: "rule", prefix: "a" }, "change", "propose")],
   [
     'invokeOrdered() has no option "deadline"',
     (kv) => kv.service.invokeOrdered(Uint8Array.of(0), { deadline: 1 } as never),
@@ -312,6 +314,7 @@ test("the methods of administrators refuse options that they do not have, and a 
     Administration.open({ ...options, identity: administrators[0] as Identity }),
   );
   const governance = await awaitResult(clock, Governance.open({ ...options, identity: newIdentity(crypto) }));
+  const limits = { seconds: 1, changes: 1, bytes: 1 };
   const ignored = { expires: 1, signal: AbortSignal.abort() };
   const methods = [
     [
@@ -331,7 +334,8 @@ test("the methods of administrators refuse options that they do not have, and a 
   ] as const;
   for (const [owner, positions] of methods) {
     for (const [name, position] of Object.entries(positions)) {
-      const call = methodOf(owner, name)(...Array(position).fill(undefined), ignored);
+      const valid = { upgrade: 1, limitClients: 1, moveLeader: 1, limitHistory: limits, propose: { type: "upgrade" } };
+      const call = methodOf(owner, name)(...Array(position).fill(Reflect.get(valid, name) ?? "a"), ignored);
       await expect(call).rejects.toThrow(`${name}() has no option "expires"`);
     }
   }
@@ -339,8 +343,34 @@ test("the methods of administrators refuse options that they do not have, and a 
 
 test("an undefined ifRevision does not make a deletion unconditional", async () => {
   const { kv, run, left } = await filled();
-  expect(await run(() => kv.delete("a", { ifRevision: undefined }))).toBe("INVALID_ARGUMENT");
+  expect(await run(() => kv.delete("a", { ifRevision: undefined }))).toBe("CONFLICT");
   expect(await left()).toEqual(KEYS);
+});
+
+test.each<[string, object]>([
+  ["a put", {}],
+  ["a put with a TTL", { ttl: 60 }],
+  ["a put that keeps the TTL", { keepTtl: true }],
+])("with an undefined ifRevision, %s creates a key once, and its conflict says why", async (_, options) => {
+  const { clock, kv } = await filled();
+  const create = () => outcomeOf(clock, kv.put("new", "1", { ...options, ifRevision: undefined }), 200);
+  expect(await create()).toMatchObject({ value: { version: 1n } });
+  expect(await create()).toMatchObject({ error: { code: "CONFLICT", message: expect.stringContaining("undefined") } });
+});
+
+test("a value is stored as it was given, even if its buffer changes while the call waits for a lease", async () => {
+  const { clock, kv: text } = await filled();
+  const kv = text.withCodec(bytes);
+  const buffer = Uint8Array.of(1);
+  const calls = [
+    kv.put("put", buffer, { ttl: 60 }),
+    kv.cas("cas", { expect: undefined, value: buffer, ttl: 60 }),
+    kv.transact((tx) => tx.put(kv, "tx", buffer, { ttl: 60 })),
+  ];
+  buffer.fill(2);
+  await awaitResult(clock, Promise.all(calls), 200);
+  const entries = await awaitResult(clock, kv.getMany(["put", "cas", "tx"]), 200);
+  expect(entries.map((entry) => entry?.value[0])).toEqual([1, 1, 1]);
 });
 
 test("a namespace keeps its prefix if the caller reuses the buffer", async () => {
@@ -355,7 +385,7 @@ test("a namespace keeps its prefix if the caller reuses the buffer", async () =>
 test("an undefined bound widens neither a receipt nor a condition, and json takes no Buffer", async () => {
   const { kv, run } = await filled();
   expect(await run(() => kv.receipt({ from: "a", to: undefined }))).toBe("INVALID_ARGUMENT");
-  expect(await run(() => compare({ prefix: undefined }))).toBe("INVALID_ARGUMENT");
+  expect(await run(() => compare({ prefix: undefined } as never))).toBe("INVALID_ARGUMENT");
   expect(await run(() => kv.withCodec(json()).put("a", { b: Buffer.from("a") }))).toBe("INVALID_ARGUMENT");
 });
 

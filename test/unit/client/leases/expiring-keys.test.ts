@@ -7,6 +7,7 @@ import type { ExpiryOptions } from "../../../../client/base/kv-types.ts";
 import type { NestedTxn } from "../../../../client/commands/txn-types.ts";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
+import type { Transaction } from "../../../../client/kv/transact-types.ts";
 import { SessionNumbers } from "../../../../client/requests/session-opening.ts";
 import { fromHex } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST, LEVEL_SUPPORTED_MIN } from "../../../../protocol/base/levels.ts";
@@ -216,9 +217,46 @@ test.each(Object.entries(WRITES))("%s rejects invalid expiry options before it g
   const { kv, clock, leases } = await bench(LEVEL_9);
   const invalid = [{ ttl: 4 }, { ttl: 7.5, keepTtl: true }, { ttl: 60, lease: "0000000000000001" }, { keepTtl: "no" }];
   for (const options of invalid)
-    expect(await errorOf(clock, write(kv, "k", options as ExpiryOptions))).toMatchObject({ code: "INVALID_ARGUMENT" });
+    expect(await errorOf(clock, (async () => write(kv, "k", options as ExpiryOptions))())).toMatchObject({
+      code: "INVALID_ARGUMENT",
+    });
   expect(await errorOf(clock, write(kv, "", { ttl: 60 }))).toMatchObject({ code: "KEY_EMPTY" });
   expect(await leases()).toEqual([]);
+});
+
+test.each<[string, (tx: Transaction, kv: Kv<string>) => Promise<void>, boolean]>([
+  ["has read", async (tx, kv) => tx.put(kv, "k", `${await tx.get(kv, "k")}2`), true],
+  ["has read in a range", async (tx, kv) => tx.put(kv, "k", `${(await tx.range(kv)).length}`), true],
+  [
+    "has read and written before",
+    async (tx, kv) => {
+      await tx.get(kv, "k");
+      tx.put(kv, "k", "1");
+      tx.put(kv, "k", "2");
+    },
+    true,
+  ],
+  [
+    "has read, with keepTtl: false",
+    async (tx, kv) => tx.put(kv, "k", `${await tx.get(kv, "k")}2`, { keepTtl: false }),
+    false,
+  ],
+  [
+    "has read and deleted",
+    async (tx, kv) => {
+      await tx.get(kv, "k");
+      tx.delete(kv, "k");
+      tx.put(kv, "k", "2");
+    },
+    false,
+  ],
+  ["has not read", async (tx, kv) => tx.put(kv, "k", "2"), false],
+])("transact writes a key that it %s: its TTL stays only after a read", async (_, write, stays) => {
+  const { kv, run } = await bench(LEVEL_9);
+  await run(kv.put("k", "v", { ttl: 600 }));
+  await run(kv.transact((tx) => write(tx, kv)));
+  const entry = await run(kv.get("k", { timeLeft: true }));
+  expect([entry?.value === "v", entry?.timeLeftMs !== null]).toEqual([false, stays]);
 });
 
 test("a put with keepTtl counts towards the depth of a transaction", async () => {

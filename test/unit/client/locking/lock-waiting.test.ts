@@ -233,9 +233,7 @@ describe("a lock waiter that gives up leaves no key behind", () => {
     const stop = new AbortController();
     handled(kv.lock("l", { signal: stop.signal, lease: await awaitResult(clock, kv.lease(600)) }));
     await clock.advance(1_000);
-    const write = vi
-      .spyOn(kv.service, "invokeOrderedHashed")
-      .mockRejectedValueOnce(new QuorateError("UNKNOWN_OUTCOME", "expired"));
+    const write = vi.spyOn(kv.service, "order").mockRejectedValueOnce(new QuorateError("UNKNOWN_OUTCOME", "expired"));
     stop.abort();
     await clock.advance(3_000);
     expect([write.mock.calls.length, left().keys]).toEqual([2, 1]);

@@ -11,7 +11,7 @@ async function leading({ ownLease = true } = {}) {
   const done = <T>(call: Promise<T>): Promise<T> => awaitResult(clock, call, 3_000);
   const other: Kv<string> = await done(opened(cluster, clock));
   const lease = ownLease ? undefined : await done(kv.lease(600));
-  const first = await done(kv.elect("l", "first", { lease }));
+  const first = await done(kv.elect("l", "first", lease && { lease }));
   const key = (await done(kv.leader("l")))?.key as string;
   const holds = async ({ held }: Lock) => (await done(kv.txn().if(held).do(op.put("x", "")).commit())).succeeded;
   const campaign = () => {

@@ -323,7 +323,7 @@ describe("kv.receipt fails immediately", () => {
   test.each<[string, ReceiptOptions]>([
     ["both a key and a prefix", { key: "a", prefix: "a" }],
     ["both a list of ranges and a range end", { ranges: ["a"], to: "b" }],
-    ["an undefined key", { key: undefined }],
+    ["an undefined key", { key: undefined as never }],
     ["a null key", { key: null as never }],
     ["a list of ranges with a `key` object in it", { ranges: [{ key: "a" } as never] }],
     ["an empty list of ranges", { ranges: [] }],
@@ -336,8 +336,8 @@ describe("kv.receipt fails immediately", () => {
     ["a changesAfter that is above the revision", { revision: 1n, changesAfter: 2n }],
     ["a negative graceMs", { graceMs: -1 }],
   ])("with INVALID_ARGUMENT for %s", async (_, asked) => {
-    const { receipt, clock } = await signingCluster();
-    expect(await errorOf(clock, receipt(asked))).toMatchObject({ code: "INVALID_ARGUMENT" });
+    const { kv } = await signingCluster();
+    await expect(kv.receipt(asked)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
   test("on an abort signal or when the connection is closed", async () => {

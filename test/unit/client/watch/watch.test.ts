@@ -128,7 +128,9 @@ describe("an SDK watch", () => {
       { puts: false, deletes: false },
     ];
     for (const options of wrong) {
-      expect(await errorOf(clock, kv.watch(options).next())).toMatchObject({ code: "INVALID_ARGUMENT" });
+      expect(await errorOf(clock, (async () => kv.watch(options).next())())).toMatchObject({
+        code: "INVALID_ARGUMENT",
+      });
     }
     expect(await errorOf(clock, kv.watch({ key: "" }).next())).toMatchObject({ code: "KEY_EMPTY" });
     expect(store.counts.watch).toBe(0);

@@ -19,7 +19,7 @@ export function clientOf(cluster: Shared, label: string): BytesKv {
   const service = {
     clientId: hex(bytesOf(id(label))),
     floor: { revision: 0, compare() {}, raise() {} },
-    ...{ invokeUnordered: invoke, invokeUnorderedHashed: invoke, invokeOrderedHashed: invoke },
+    ...{ ask: invoke, order: invoke },
   };
   return new Kv(
     partsOf(service as unknown as ServiceProxy, bytes, {
