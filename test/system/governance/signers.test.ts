@@ -52,8 +52,8 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
         expect(holder.sh("ls q")).toMatch(/^admin.pub\n/);
       }
       const files = made.map(({ partyFile }) => partyFile).join(" ");
-      // Alice's file is from the release that knows level 11.
-      const found = `party found ${files} --no-quota --level 11`;
+      // Alice's file is from the last release, which knows only level 12.
+      const found = `party found ${files} --no-quota --level 12`;
       const { fingerprint } = await alice.json(`${found} --dir ~/q`);
       expect((await bob.kv(`${found} --dir ~/q --clients none`)).err).toContain("cannot connect");
       for (const holder of [bob, carol, dave])
