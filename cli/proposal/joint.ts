@@ -5,7 +5,7 @@ import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 import { invocationOf } from "./connection.ts";
-import { forceOption, type ProposeOptions, withPropose } from "./options.ts";
+import { forceOption, type ProposeOptions, VALUES_OPTION, withPropose } from "./options.ts";
 import { submitChange } from "./submit.ts";
 
 export interface JointOptions extends ProposeOptions {
@@ -13,7 +13,9 @@ export interface JointOptions extends ProposeOptions {
 }
 
 export function withJointOptions(command: Command, { compares = true } = {}): Command {
-  withPropose(command).option(...ADMIN_KEY_OPTION);
+  withPropose(command)
+    .option(...VALUES_OPTION)
+    .option(...ADMIN_KEY_OPTION);
   const noCompare = new Option("--no-compare", "apply the joint write even if its keys change before it is approved");
   return (compares ? command.addOption(noCompare) : command).addOption(forceOption());
 }

@@ -6,6 +6,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { parseDurationMs, parseValidityMs } from "../input/durations.ts";
 import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
+import type { OutputStream } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 
 export interface ProposeOptions {
@@ -19,6 +20,7 @@ export interface ProposeOptions {
   readonly dryRun?: true;
   readonly yes?: true;
   readonly steps?: true;
+  readonly values?: true;
   readonly signOnly?: string;
   /** No flag sets this; see `BallotOptions`. */
   readonly reuses?: boolean;
@@ -28,6 +30,13 @@ export interface ProposeOptions {
 export const PROPOSED_JSON = "with --propose, the same as kv proposal show";
 
 export const STEPS_OPTION = ["--steps", "show every signed field before the review"] as const;
+
+export const VALUES_OPTION = ["--values", "show values even if the output is not a terminal"] as const;
+
+/** Whether a preview or review on `stream` has values. Pipes and files end up in logs, and values may be passwords. */
+export function showsValues(options: Pick<ProposeOptions, "values">, stream: Pick<OutputStream, "isTTY">): boolean {
+  return options.values === true || stream.isTTY === true;
+}
 
 export function withPropose(command: Command): Command {
   const has = (flag: string): boolean => command.options.some(({ long }) => long === flag);
