@@ -14,13 +14,12 @@ import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
 import { bars } from "../../protocol/governance/record.ts";
 import type { Statement } from "../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
-import { rangeText } from "../../protocol/store/refusal-text.ts";
 import type { Comparison } from "../../protocol/store/store-commands.ts";
 import type { GovernanceReads } from "../reads/reads.ts";
 import { readRemovals } from "../reads/removals.ts";
 import { accessChangeOf, grantedParties, revokedParties } from "../review/access.ts";
 import { rangeOf } from "../review/after-steps.ts";
-import { quotedKey } from "../review/effects/phrases.ts";
+import { someKeyText } from "../review/effects/phrases.ts";
 import { idOf, jointWriteIn, listOutdated } from "../review/present.ts";
 import { voided } from "./progress.ts";
 import type { StepInfo } from "./proposal-info.ts";
@@ -76,7 +75,7 @@ async function judgeWrites({ reads }: Sources, statements: readonly Statement[],
   const found = new Map(ranges.map((range, at) => [idOf(range), page.ranges[at]]));
   return (statement) => {
     const [outdated] = listOutdated(conditionsIn(statement), { of: (range) => found.get(idOf(range)) });
-    return outdated ? `it is outdated by a later change of ${rangeText(outdated, quotedKey)}` : null;
+    return outdated ? `it is outdated by a later change of ${someKeyText(outdated)}` : null;
   };
 }
 

@@ -10,10 +10,12 @@ import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX, type Step } from "../../p
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
+import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import { grantedParties, namedClientsIn } from "../review/access.ts";
 import type { AccessState } from "../review/access-state.ts";
 import { transitionOf } from "../review/after-steps.ts";
 import type { ClusterUsage } from "../review/consequences.ts";
+import { contextRanges } from "../review/deploys.ts";
 import type { PresentHistory } from "../review/effects/history.ts";
 import { rangesOfOwners } from "../review/effects/owners.ts";
 import {
@@ -22,6 +24,7 @@ import {
   concernsHistory,
   concernsUsage,
   idOf,
+  jointWriteIn,
   operationsIn,
   type Present,
   rangesIn,
@@ -67,7 +70,7 @@ export async function readPresent(
     ).values(),
   ];
   const named = namedClientsIn(crypto, steps);
-  const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
+  const asked = ranges.map(askedRange);
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
   const mayRevoke = steps.some(({ type }) => type === "name") && access.clients.some(({ id }) => named.includes(id));
   const granted = access.open
@@ -94,6 +97,13 @@ export async function readPresent(
     addsClient ? readClientLimit(sources) : undefined,
   ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
+  const of: Present["of"] = (range) => found.get(idOf(range));
+  // Which other keys a deploy retypes follows from the old keys of types, so they take a second read.
+  const context = steps.flatMap((step) => contextRanges(jointWriteIn(step), { of })).filter((range) => !of(range));
+  if (page && steps.length === 1 && context.length > 0) {
+    const more = await reads.present({ ranges: context.map(askedRange), clients: [] }, wait).catch(asUnknown);
+    for (const [at, range] of context.entries()) found.set(idOf(range), more?.ranges[at]);
+  }
   return {
     ...access,
     usage,
@@ -104,9 +114,13 @@ export async function readPresent(
       ({ statement, result }) => statement.type === "history" && result.type === "executed",
     )?.timestampMs,
     rulePrefixes: page?.rules.map(latin1) ?? [],
-    of: (range) => found.get(idOf(range)),
+    of,
     keysOf: (client) => page?.keysOfClients[named.indexOf(client)] ?? 0,
   };
+}
+
+function askedRange({ from, to }: KeyRange): { from: Uint8Array; to: Uint8Array | null } {
+  return { from: bytesOf(from), to: to === null ? null : bytesOf(to) };
 }
 
 type StatusSources = Pick<AbsenceSources, "members" | "known" | "statusTimeoutMs">;

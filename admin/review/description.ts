@@ -22,11 +22,14 @@ export interface Description {
    */
   readonly fields: readonly Field[];
   /**
-   * Only for a joint write that is not done: its operations as lines for a monospaced font. `+` begins a key that is
+   * Only for a joint write in a review: its operations as lines for a monospaced font. `+` begins a key that is
    * added, `~` one that is changed, and `-` one that is removed; the lines of a long value follow, indented. Unchanged
-   * lines are left out only if a signed comparison pins the old value.
+   * lines are left out only if a signed comparison pins the old value. A deploy has one entry for each setting, with
+   * its type. Once the write is done, the old values are unknown.
    */
   readonly difference?: readonly string[];
+  /** Only for a joint write of data: what to show instead in a log, because values may be secret. */
+  readonly withoutValues?: Pick<Description, "fields" | "difference">;
   /** The consequences of the change. */
   readonly notes: readonly string[];
   /** Risks that an approver could overlook. */

@@ -5,11 +5,14 @@
  * 3. The time is linear in the size of the values, plus a bounded search.
  */
 import { diffArrays } from "diff";
-import { counted, quoted, quotedBytes } from "../../client/base/text.ts";
+import { counted, quoted } from "../../client/base/text.ts";
 import { hex, textOf, utf8 } from "../../protocol/base/bytes.ts";
+import { changedPartRows, isConfusable, valueText } from "./value-words.ts";
 
 /** A new value up to this size reads better whole than as rows. */
 const SHORT_BYTES_MAX = 60;
+/** Two single lines up to this size are shown one above the other. */
+const INLINE_BYTES_MAX = 240;
 /** A longer old value is shown by its size, unless it is compared line by line. */
 const OLD_BYTES_MAX = 120;
 /** Unchanged lines before and after a change. */
@@ -30,30 +33,53 @@ interface Piece {
   readonly isLast: boolean;
 }
 
+/** How to write a value that is not text, such as a number, if it is shown on one line. */
+export type Literals = Readonly<Partial<Record<"before" | "after", string | null | undefined>>>;
+
 /**
  * Null means absent. It leaves out unchanged lines, so a comparison must guard `before`. The lines are safe to print.
  */
-export function differenceLines(key: Uint8Array, before: Uint8Array | null, after: Uint8Array | null): string[] {
-  if (before === null || after === null) return wholeLines(key, before, after);
+export function differenceLines(
+  key: Uint8Array,
+  before: Uint8Array | null,
+  after: Uint8Array | null,
+  literals: Literals = {},
+): string[] {
+  const whole = (): string[] => wholeLines(key, before, after, literals);
+  if (before === null || after === null) return whole();
   const [older, newer] = [textOf(before), textOf(after)];
-  if (older === null || newer === null) return wholeLines(key, before, after);
+  if (older === null || newer === null) return whole();
   const isShort = after.length <= SHORT_BYTES_MAX && isOneLine(newer);
+  if (isInline(before) && isInline(after)) {
+    const part = changedPartRows(older, newer);
+    if (isShort && part.length === 0) return whole();
+    const [old, next] = [literals.before ?? valueText(before), literals.after ?? valueText(after)];
+    return [`~ ${valueText(key)}`, `  - ${old}`, `  + ${next}`, ...part];
+  }
   const rows = isShort ? null : changedRows(piecesOf(older), piecesOf(newer));
-  if (rows === null) return wholeLines(key, before, after);
-  return [`~ ${quotedBytes(key)}: ${sizeOf(before)} -> ${sizeOf(after)}`, ...rows];
+  return rows === null ? whole() : [`~ ${valueText(key)}: ${sizeOf(before)} -> ${sizeOf(after)}`, ...rows];
 }
 
 /** Leaves out nothing of the new value. `before` is undefined if it is unknown. */
-export function wholeLines(key: Uint8Array, before: Uint8Array | null | undefined, after: Uint8Array | null): string[] {
-  const name = quotedBytes(key);
-  const old = before && (before.length <= OLD_BYTES_MAX ? quotedBytes(before) : sizeOf(before));
+export function wholeLines(
+  key: Uint8Array,
+  before: Uint8Array | null | undefined,
+  after: Uint8Array | null,
+  literals: Literals = {},
+): string[] {
+  const name = valueText(key);
+  const old = before && (before.length <= OLD_BYTES_MAX ? (literals.before ?? valueText(before)) : sizeOf(before));
   if (after === null) return [`- ${name}${old === undefined ? "" : old === null ? " (absent)" : `, was ${old}`}`];
   const head = old === null ? `+ ${name} =` : `~ ${name}: ${old ?? "(unknown)"} ->`;
   const text = textOf(after);
-  if (text === null || isOneLine(text)) return [`${head} ${quotedBytes(after)}`];
+  if (text === null || isOneLine(text)) return [`${head} ${literals.after ?? valueText(after)}`];
   const lines = piecesOf(text, { splits: false });
   return [`${head} ${sizeOf(after)}`, ...lines.flatMap((line) => rowsOf("+", line, `${lines.length}`.length))];
 }
+
+/** Whether a new value is always shown on one line, and never as numbered rows. */
+export const isInline = (value: Uint8Array): boolean =>
+  value.length <= INLINE_BYTES_MAX && !value.subarray(0, -1).includes(0x0a);
 
 const sizeOf = (value: Uint8Array): string => `(${counted(value.length, "byte")})`;
 const isOneLine = (text: string): boolean => !text.slice(0, -1).includes("\n");
@@ -91,6 +117,8 @@ function changedRows(older: readonly Piece[], newer: readonly Piece[]): string[]
         .flatMap((piece) => rowsOf(added ? "+" : removed ? "-" : " ", piece, width));
     const [head, tail] = [at === 0 ? 0 : CONTEXT_LINES, at === runs.length - 1 ? 0 : CONTEXT_LINES];
     const omitted = count - head - tail;
+    if (added && count === 1 && runs[at - 1]?.removed && runs[at - 1]?.count === 1)
+      return [...rows(0, 1), ...changedPartRows(older[passed.older - 1]?.text ?? "", newer[first]?.text ?? "")];
     if (added || removed || omitted < 2) return rows(0, count);
     const isSplit = pieces.slice(first + head, first + count - tail).some(({ isWhole }) => !isWhole);
     return [
@@ -101,14 +129,13 @@ function changedRows(older: readonly Piece[], newer: readonly Piece[]): string[]
   });
 }
 
-/** A changed line that is not ASCII is also shown in hex, because different letters can look the same. */
+/** A changed line is also shown in hex if other letters could look the same. */
 function rowsOf(sign: "+" | "-" | " ", { text, line, isLast }: Piece, width: number): string[] {
   const isEnded = text.endsWith("\n");
   const content = isEnded ? text.slice(0, -1) : text;
-  const bytes = utf8(content);
   return [
     `  ${sign} ${`${line}`.padStart(width)}: ${escaped(content)}${isEnded || isLast ? "" : " \\"}`,
-    ...(sign !== " " && bytes.length > content.length ? [`    (hex ${hex(bytes)})`] : []),
+    ...(sign !== " " && isConfusable(content) ? [`    (hex ${hex(utf8(content))})`] : []),
     ...(isLast && !isEnded ? ["    (no final newline)"] : []),
   ];
 }

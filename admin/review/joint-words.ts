@@ -4,7 +4,7 @@
  */
 
 import { counted, formatBytes, quotedBytes } from "../../client/base/text.ts";
-import { hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import {
@@ -19,34 +19,35 @@ import {
 } from "../../protocol/governance/rules.ts";
 import { type KeyRange, overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
-import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
-import type { PresentRange } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
-import type { DescriptionContext, Field, Words } from "./description.ts";
-import { differenceLines, wholeLines } from "./difference.ts";
-import { quotedKey } from "./effects/phrases.ts";
+import { deployedPrefix, type Transaction } from "./deploys.ts";
+import type { Description, DescriptionContext, Field, Words } from "./description.ts";
+import { quotedKey, someKeyText } from "./effects/phrases.ts";
+import { isReserved, type JointDifference, jointDifference } from "./joint-difference.ts";
 import { administeringParties } from "./parties.ts";
 import {
   guardedBy,
   idOf,
   isCap,
-  isExact,
   listOutdated,
   listUnchecked,
-  pinnedBy,
   rangesAtStake,
   reachesPolicy,
   requiresLeases,
 } from "./present.ts";
+import { keysIn, listed, nowText } from "./present-words.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
+import { isTypesKey } from "./setting-types.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
-const LISTED_MAX = 8;
+const HIDDEN = "(not shown)";
+
+interface Showing {
+  readonly values: boolean;
+}
 
 const keysText = (range: KeyRange): string => rangeText(range, quotedKey);
-const listed = (items: readonly string[]): string =>
-  items.slice(0, LISTED_MAX).join(", ") + (items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : "");
 
 export function jointWriteWords(context: DescriptionContext, write: JointWrite): Words {
   if (write.type === "compact") {
@@ -71,16 +72,28 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const isRepeated =
     new Set(ranges.map(idOf)).size < ranges.length ||
     operations.some((each) => each.type === "put" && cleared.some((range) => overlaps(range, rangeOf(each))));
-  const pinned = pinnedBy(conditions, context.present);
-  const changes =
-    context.reviews && !context.isDone ? operations.map((operation) => changeOf(context, operation, pinned)) : null;
+  const prefix = deployedPrefix(write);
+  const difference = context.reviews ? jointDifference(context, write, prefix) : null;
+  const shown = (showing: Showing): Pick<Description, "fields" | "difference"> => ({
+    fields: [
+      ...conditionFields(conditions, showing),
+      ...operations.flatMap((operation) => fieldsOf(context, operation, showing)),
+    ],
+    ...(difference && { difference: showing.values ? difference.lines : difference.withoutValues }),
+  });
+  const hasData = !ranges.every(isReserved) || conditions.some(({ bytes }) => bytes.length > 0);
   return {
-    title: `${meanings[0]?.title ?? "write nothing"}${others}${ofPolicy}`,
-    fields: [...conditionFields(conditions), ...operations.flatMap((operation) => fieldsOf(context, operation))],
-    ...(changes && { difference: changes.flatMap(({ lines }) => lines) }),
-    notes: [...tally(changes ?? []), ...meanings.flatMap(({ notes = [] }) => notes)],
+    title:
+      prefix === null
+        ? `${meanings[0]?.title ?? "write nothing"}${others}${ofPolicy}`
+        : deployTitle(write, prefix, difference),
+    ...shown({ values: true }),
+    ...(hasData && { withoutValues: shown({ values: false }) }),
+    notes: [...(difference?.notes ?? []), ...meanings.flatMap(({ notes = [] }) => notes)],
     warnings: [
-      ...warn(outdated, (keys) => `this will be refused, because of a later write to ${keys}`),
+      ...(outdated.length > 0
+        ? [`this will be refused, because of a later write to ${listed(outdated.map(someKeyText))}`]
+        : []),
       ...warn(
         unguarded,
         (keys) => `no comparison guards ${keys}, so changes made in the meantime would be overwritten`,
@@ -96,10 +109,10 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
 }
 
 /** The two comparisons with which a deploy guards a range share one sentence. */
-function conditionFields(conditions: readonly Comparison[]): Field[] {
+function conditionFields(conditions: readonly Comparison[], showing: Showing): Field[] {
   return conditions.flatMap((condition, at) => {
     if (guardText(conditions[at - 1], condition) !== null) return [];
-    const text = guardText(condition, conditions[at + 1]) ?? comparisonText(condition);
+    const text = guardText(condition, conditions[at + 1]) ?? comparisonText(condition, showing);
     return { label: "only if", value: `${keysText(rangeOf(condition))}: ${text}` };
   });
 }
@@ -114,7 +127,7 @@ function guardText(count: Comparison | undefined, cap: Comparison | undefined): 
 }
 
 /** An unused operand is signed too, so it is shown unless empty. */
-function comparisonText(comparison: Comparison): string {
+function comparisonText(comparison: Comparison, { values }: Showing): string {
   const { number, bytes } = comparison;
   if (requiresLeases(comparison) && number === 0) return "at least 1 key, each with a lease";
   const target = [...TARGETS, "number of keys"][comparison.target] ?? `field ${comparison.target}`;
@@ -122,84 +135,29 @@ function comparisonText(comparison: Comparison): string {
   const usesBytes = target === "value" || target === "lease";
   const operands = [
     ...(!usesBytes || number > 0 ? [number] : []),
-    ...(usesBytes || bytes.length > 0 ? [quotedBytes(bytes)] : []),
+    ...(usesBytes || bytes.length > 0 ? [values || target === "lease" ? quotedBytes(bytes) : HIDDEN] : []),
   ];
   return `${target} ${relation} ${operands.join(" ")}`;
 }
 
-const OUTCOMES = ["added", "changed", "removed"] as const;
-
-interface KeyChange {
-  /** Null for a range, a key that was not read, and an operation that leaves the value as it is. */
-  readonly outcome: (typeof OUTCOMES)[number] | null;
-  readonly lines: readonly string[];
-}
-
-function changeOf(
-  context: DescriptionContext,
-  operation: JointOperation,
-  pinned: (key: KeyRange) => boolean,
-): KeyChange {
+function fieldsOf(context: DescriptionContext, operation: JointOperation, { values }: Showing): Field[] {
   const range = rangeOf(operation);
   const found = context.present?.of(range);
-  if (operation.type === "deleteRange")
-    return { outcome: null, lines: [`- range: ${keysText(range)}${found ? `; now ${keysIn(context, range)}` : ""}`] };
-  const [writer] = found?.writers ?? [];
-  const isAbsent = found && !writer && isExact(found);
-  const before = isAbsent ? null : (found?.value ?? undefined);
-  const after = operation.type === "put" ? operation.value : null;
-  const [head, ...rows] =
-    before && pinned(range) ? differenceLines(operation.key, before, after) : wholeLines(operation.key, before, after);
-  const remark =
-    found && before === undefined
-      ? `; now ${nowText(context, found)}`
-      : writer && latin1(writer.id) !== JOINT_WRITER
-        ? `; last written by ${whoWrote(context, writer.id)}`
-        : "";
-  const isSame = before && after && sameBytes(before, after);
-  const outcome = writer && !isSame ? (after ? "changed" : "removed") : isAbsent && after ? "added" : null;
-  return { outcome, lines: [`${head}${remark}`, ...rows] };
-}
-
-/** The screen has room for this even if the difference is long. */
-function tally(changes: readonly KeyChange[]): string[] {
-  if (changes.length < 2 || changes.some(({ outcome }) => outcome === null)) return [];
-  const counts = OUTCOMES.map((word) => `${changes.filter(({ outcome }) => outcome === word).length} ${word}`);
-  return [`${changes.length} keys: ${counts.join(", ")}`];
-}
-
-function fieldsOf(context: DescriptionContext, operation: JointOperation): Field[] {
-  const range = rangeOf(operation);
-  const found = context.present?.of(range);
-  const now = found && (operation.type === "deleteRange" ? keysIn(context, range) : nowText(context, found));
+  const textOf = values || isReserved(range) ? quotedBytes : () => HIDDEN;
+  const now = found && (operation.type === "deleteRange" ? keysIn(context, range) : nowText(context, found, textOf));
   return [
     { label: operation.type === "deleteRange" ? "delete range" : operation.type, value: keysText(range) },
     ...(now ? [{ label: "now", value: now }] : []),
-    ...(operation.type === "put" ? [{ label: "new", value: quotedBytes(operation.value) }] : []),
+    ...(operation.type === "put" ? [{ label: "new", value: textOf(operation.value) }] : []),
   ];
 }
 
-function nowText(context: DescriptionContext, { value, writers: [writer], more, changingKeys }: PresentRange): string {
-  if (changingKeys !== undefined) return "unknown, because the key keeps changing";
-  if (!writer) return more ? "unchecked, because the review reads too many keys" : "absent";
-  const shown = value ? quotedBytes(value) : "a value that is too large to show, or that this key may not read";
-  return `${shown}, by ${whoWrote(context, writer.id)}`;
-}
-
-function whoWrote({ names }: DescriptionContext, id: Uint8Array | undefined): string {
-  return id?.length ? shownName(names.get(hex(id)), id) : "an unknown writer";
-}
-
-function keysIn(context: DescriptionContext, range: KeyRange): string {
-  const { writers = [], more = false, changingKeys } = context.present?.of(range) ?? {};
-  if (changingKeys !== undefined) return `${more ? "more than" : "about"} ${changingKeys} keys, which keep changing`;
-  const counts = writers
-    .toSorted((a, b) => b.keys - a.keys)
-    .map(({ id, keys }) => `${keys} by ${whoWrote(context, id)}`);
-  return `${more ? "more than " : ""}${counted(
-    writers.reduce((sum, { keys }) => sum + keys, 0),
-    "key",
-  )}${counts.length > 0 ? `: ${listed(counts)}` : ""}`;
+/** The count includes the settings that change only their type, if the review knows them. */
+function deployTitle(write: Transaction, prefix: string, difference: JointDifference | null): string {
+  const written = write.operations.filter((operation) => !isTypesKey(prefix, rangeOf(operation).from));
+  const count = difference?.settings ?? written.length;
+  const where = prefix.length <= TITLE_KEY_BYTES_MAX ? quotedKey(prefix) : "a long prefix";
+  return `change ${count > 0 ? counted(count, "setting") : "the types of settings"} under ${where}`;
 }
 
 function meaningOf(context: DescriptionContext, operation: JointOperation): Words {

@@ -147,6 +147,12 @@ export function pinnedBy(
     ids.has(idOf(key)) || (!present?.of(key)?.isDisputed && frozen.some(({ range }) => contains(range, key)));
 }
 
+/** Tells which ranges must have no keys when these conditions hold. That needs no read. */
+export function emptiedBy(conditions: readonly Comparison[]): (range: KeyRange) => boolean {
+  const empty = withCounts(conditions, conditions).filter(({ count }) => count === 0);
+  return (range) => empty.some((each) => contains(each.range, range));
+}
+
 function namesPresentValue(condition: Comparison, present: Present | null | undefined): boolean {
   const [target, found] = [TARGETS[condition.target], present?.of(rangeOf(condition))];
   if (!found?.value || RELATIONS[condition.relation] !== "=") return false;
@@ -161,7 +167,7 @@ export function requiresLeases({ target, relation, bytes }: Comparison): boolean
   return TARGETS[target] === "lease" && RELATIONS[relation] === "!=" && bytes.length === 0;
 }
 
-function contains(outer: KeyRange, { from, to }: KeyRange): boolean {
+export function contains(outer: KeyRange, { from, to }: KeyRange): boolean {
   return outer.from <= from && (outer.to === null || (to !== null && to <= outer.to));
 }
 

@@ -6,6 +6,7 @@
  * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped
  *    silently.
  * 3. Each line that omits something is `isAbridged`, and the caller then prints the whole review above the screen.
+ *    If only the difference is too long, it prints just that.
  */
 import { counted, timeText } from "../../client/base/text.ts";
 import type { Field } from "./description.ts";
@@ -18,19 +19,21 @@ const DETAIL_ROWS_MAX = 6;
 const FINDING_ROWS_MAX = 8;
 const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the lines above";
 
-/** `validity` is false for steps that are sent at once. */
-export function screenLines(review: Review, { validity = true, showsFields = "--steps" } = {}): string[] {
+/** `validity` is false for steps that are sent at once. With `changesAbove`, the caller prints `changeLines`. */
+export function screenLines(
+  review: Review,
+  { validity = true, showsFields = "--steps", changesAbove = false } = {},
+): string[] {
   const { mainEffects = [], keysToConfirm: keys = [], warnings, risks, note } = review;
   const hasKeys = keys.length > 0;
   const others = warnings.filter(({ code }) => !(hasKeys && code === "NEW_KEYS"));
+  const changes = changesAbove ? ["THE CHANGES ARE LISTED ABOVE"] : bounded(changeLines(review), "the values");
   const summary = [
     shortened(review.title.replace(/: view \d+ -> \d+(?=$|; also name [^"]*$)/, ""), 2),
     ...mainEffects
       .filter(({ text }) => ![...others, ...risks].some((each) => each.text === text))
       .map(({ text }) => `  ${text}`),
-    ...(isStandard(review)
-      ? [...bounded(changeLines(review), "the values"), ...detailLines(review)].map((line) => `  ${line}`)
-      : []),
+    ...(isStandard(review) ? [...changes, ...detailLines(review)].map((line) => `  ${line}`) : []),
     ...(hasKeys ? ["confirm each key with its owner, over a channel that the proposer does not control:"] : []),
     ...keyLines(keys.slice(0, KEYS_MAX)),
     ...(keys.length > KEYS_MAX ? [`  and ${counted(keys.length - KEYS_MAX, "more key")}; see the steps`] : []),

@@ -8,7 +8,7 @@
  * 4. Only an unfinished last record is ever removed. A damaged file stays, and the log continues in a new one.
  */
 import { existsSync } from "node:fs";
-import { copyFile, mkdir, open, rename, rm } from "node:fs/promises";
+import { chmod, copyFile, mkdir, open, rename, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { Level } from "level";
 import { syncFile, syncPath } from "../../platform/sync.ts";
@@ -124,7 +124,10 @@ export class ArchiveWriter {
   }
 
   async addCopy(from: string, name: string): Promise<void> {
-    await this.#place(name, (draft) => copyFile(from, draft));
+    await this.#place(name, async (draft) => {
+      await copyFile(from, draft);
+      await chmod(draft, 0o600);
+    });
   }
 
   async addOtherHistory({ instance, digest, chain, history }: OtherHistory): Promise<void> {
@@ -180,7 +183,7 @@ export class ArchiveWriter {
     const draft = join(drafts, basename(name));
     return await writing(join(directory, name), async () => {
       try {
-        await mkdir(drafts, { recursive: true });
+        await mkdir(drafts, { recursive: true, mode: 0o700 });
         const result = await write(draft);
         await syncPath(draft);
         await rename(draft, join(directory, name));

@@ -168,10 +168,8 @@ function statementLine(audited: AuditedStatement, context: Context): string {
     get: (digits: string) => nameOf(digits) ?? undefined,
     has: (digits: string) => nameOf(digits) !== null,
   };
-  const { type, title, fields } = describeStatement(
-    { crypto: archive.crypto, chain: viewsOf(archive), names },
-    statement,
-  );
+  const description = describeStatement({ crypto: archive.crypto, chain: viewsOf(archive), names }, statement);
+  const { type, title, fields } = { ...description, ...(request.keysOnly && description.withoutValues) };
   if (request.format === "json") {
     return `${JSON.stringify({ type: "statement", statement: type, title, fields, refusal, signers, sender, timeMs, instance })}\n`;
   }

@@ -6,7 +6,15 @@ import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { outputName, requireReplaceable, writeOutput } from "../input/piped-files.ts";
 import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
-import { forceOption, type ProposeOptions, STEPS_OPTION, withoutOption, withWait } from "../proposal/options.ts";
+import {
+  forceOption,
+  type ProposeOptions,
+  STEPS_OPTION,
+  VALUES_OPTION,
+  withoutOption,
+  withWait,
+} from "../proposal/options.ts";
+import { jsonFor } from "../proposal/values.ts";
 import { type Io, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 
@@ -50,6 +58,7 @@ function listCommand(io: Io): Command {
     .description("list unfinished proposals and their approvals")
     .option(...READER_KEY_OPTION)
     .option("--all", "also list finished proposals that have not expired yet")
+    .option(...VALUES_OPTION)
     .addHelpText(
       ...helpTail({
         json: `{"proposals":[…]}; each item is ${AS_SHOW}`,
@@ -62,7 +71,7 @@ function listCommand(io: Io): Command {
       const all = await reading(invocation, options, (governance) => governance.list());
       const proposals = all.filter(({ state }) => options.all || state !== "done");
       const json = invocation.format === "json";
-      await writeOut(io, json ? `${JSON.stringify({ proposals })}\n` : listText(invocation, proposals, all));
+      await writeOut(io, json ? `${jsonFor(invocation, { proposals })}\n` : listText(invocation, proposals, all));
     });
 }
 
@@ -71,22 +80,22 @@ function showCommand(io: Io): Command {
     .description("show every signed field of a proposal, and who approved it")
     .addArgument(idArgument())
     .option(...READER_KEY_OPTION)
+    .option(...VALUES_OPTION)
     .addHelpText(
       ...helpTail({
         notes:
           "Everything except names and old values comes from the signed bytes. The note is the proposer's own text and is not verified.\n" +
           "A joint write shows the keys that it adds (+), changes (~) and removes (-). Unchanged lines of a value are left out only if a\n" +
-          "signed comparison pins the old value; the JSON has whole values.",
+          "signed comparison pins the old value; the JSON has whole values. Values appear only on a terminal, or with --values.",
         json: PROPOSAL_JSON,
         examples: ["kv proposal show 7f3a"],
       }),
     )
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { printStanding, linesText } = await import("../proposal/text.ts");
-      const { reviewLines } = await import("../../admin/review/review.ts");
+      const { printStanding, reviewText } = await import("../proposal/text.ts");
       const info = await reading(invocation, options, (governance) => governance.get(id));
-      if (invocation.format !== "json") writeReport(io, "stdout", linesText(reviewLines(info.review)));
+      if (invocation.format !== "json") writeReport(io, "stdout", reviewText(invocation, info.review));
       await printStanding(invocation, info);
     });
 }
@@ -100,6 +109,7 @@ function approveCommand(io: Io): Command {
     .option(...STEPS_OPTION)
     .addOption(forceOption())
     .addOption(withoutOption())
+    .option(...VALUES_OPTION)
     .addHelpText(
       ...helpTail({
         notes:
@@ -120,6 +130,7 @@ function rejectCommand(io: Io): Command {
     .description("tell the other administrators that you do not approve a proposal")
     .addArgument(idArgument())
     .option(...ADMIN_KEY_OPTION)
+    .option(...VALUES_OPTION)
     .addHelpText(
       ...helpTail({
         notes:
@@ -140,7 +151,7 @@ function rejectCommand(io: Io): Command {
         io,
         linesText(
           invocation.format === "json"
-            ? [JSON.stringify(info)]
+            ? [jsonFor(invocation, info)]
             : [...standingLines(info), next, ...withheldLines(info)],
         ),
       );
@@ -154,6 +165,7 @@ function finishCommand(io: Io): Command {
     .option(...READER_KEY_OPTION)
     .option(...FORCE_STOP)
     .addOption(withoutOption())
+    .option(...VALUES_OPTION)
     .addHelpText(
       ...helpTail({
         notes:
@@ -173,6 +185,7 @@ function logCommand(io: Io): Command {
     .description("list executed changes, newest first, with their times and signers")
     .option(...READER_KEY_OPTION)
     .option("--limit <n>", "show only the newest n", integerIn({ min: 1, max: 1_000_000 }))
+    .option(...VALUES_OPTION)
     .addHelpText(
       ...helpTail({
         notes:
@@ -188,7 +201,7 @@ function logCommand(io: Io): Command {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const { logOf, logText } = await import("../proposal/log.ts");
       const log = await reading(invocation, options, (governance) => logOf(governance, options.limit));
-      const text = logText(log, invocation.format);
+      const text = logText(invocation, log);
       if (invocation.format === "simple") writeReport(io, "stdout", text);
       else await writeOut(io, text);
     });
@@ -198,7 +211,7 @@ function exportCommand(io: Io): Command {
   return new Command("export")
     .description("write a proposal to a file, for signing with an offline administrator key")
     .addArgument(idArgument())
-    .argument("<file>", "output file; it contains no secrets")
+    .argument("<file>", "output file; only you can read it, because a joint write contains values")
     .option(...READER_KEY_OPTION)
     .addHelpText(
       ...helpTail({
@@ -218,7 +231,7 @@ function exportCommand(io: Io): Command {
       const { id, proofs } = await reading(invocation, options, async (governance) => {
         const info = await governance.get(word);
         const text = await governance.export(info.id);
-        writeOutput(io, file, text);
+        writeOutput(io, file, text, { isPrivate: true });
         return { id: info.id, proofs: await writeNameProofs(io, governance, { path: file, text }) };
       });
       const name = outputName(file);
@@ -240,6 +253,7 @@ function importCommand(io: Io): Command {
     .option("--yes", "do not ask for confirmation if the file's names differ from the cluster's")
     .addOption(forceOption())
     .addOption(withoutOption())
+    .option(...VALUES_OPTION)
     .addHelpText(
       ...helpTail({
         notes:

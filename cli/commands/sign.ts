@@ -20,7 +20,14 @@ import { followViews } from "../cluster/follow.ts";
 import { helpTail } from "../input/globals.ts";
 import { isPipe } from "../input/piped-files.ts";
 import { invocationOf, type Command as Signing } from "../proposal/connection.ts";
-import { forceOption, type ProposeOptions, STEPS_OPTION, withoutOption, withWait } from "../proposal/options.ts";
+import {
+  forceOption,
+  type ProposeOptions,
+  STEPS_OPTION,
+  VALUES_OPTION,
+  withoutOption,
+  withWait,
+} from "../proposal/options.ts";
 import { ask } from "../terminal/ask.ts";
 import { type Io, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
@@ -38,12 +45,13 @@ export function signCommand(io: Io): Command {
     .option("--dry-run", "show the change, but do not sign it")
     .option("--yes", "do not ask for confirmation")
     .option(...STEPS_OPTION)
+    .option(...VALUES_OPTION)
     .addOption(forceOption())
     .addOption(withoutOption())
     .addHelpText(
       ...helpTail({
         notes:
-          "The command shows what would change, and adds your signature to the file, which contains no secrets. For an exported proposal,\n" +
+          "The command shows what would change, and adds your signature to the file, which contains no private keys. For an exported proposal,\n" +
           "it works offline and needs only cluster.json and admin.key; submit the approval with kv proposal import. A --sign-only file is\n" +
           "passed from one administrator to the next, and the last signature applies the change.",
         json:

@@ -1,7 +1,7 @@
 /** Small files that may also be pipes. `-` stands for stdin or stdout. */
 import { realpathSync, statSync, writeFileSync } from "node:fs";
 import { readLimited } from "../../platform/read-limited.ts";
-import { replaceFile } from "../../platform/replace-file.ts";
+import { PRIVATE_MODE, replaceFile } from "../../platform/replace-file.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import { CommandExit, usageError } from "../terminal/exit.ts";
@@ -49,14 +49,17 @@ export function requireReplaceable(path: string, type: string | undefined): void
   throw usageError(`${path} holds something else, so it will not be overwritten; choose another file`);
 }
 
-/** After a change has gone to stdout, the command's messages go to stderr. @throws CommandExit (usage) */
-export function writeOutput(io: Io, path: string, text: string): void {
+/**
+ * After a change has gone to stdout, the command's messages go to stderr. `isPrivate` is for a file that can hold values.
+ * @throws CommandExit (usage)
+ */
+export function writeOutput(io: Io, path: string, text: string, { isPrivate = false } = {}): void {
   try {
     requireReplaceable(path, TYPE.exec(text)?.[1]);
     if (isStdout(path)) (io.takeStdout?.() ?? io.stdout).write(text);
     else if (statSync(path, { throwIfNoEntry: false })?.isFile() && !path.startsWith("/dev/fd/"))
-      replaceFile(realpathSync(path), text);
-    else writeFileSync(path, text);
+      replaceFile(realpathSync(path), text, { isPrivate });
+    else writeFileSync(path, text, { mode: isPrivate ? PRIVATE_MODE : 0o666 });
   } catch (error) {
     throw error instanceof CommandExit ? error : usageError(`cannot write ${path} ${systemCause(error)}`);
   }

@@ -26,6 +26,8 @@ export interface Invocation {
   readonly globals: Globals;
   readonly cluster: ClusterChoice;
   readonly format: Format;
+  /** Set by `--values`. */
+  readonly values?: true | undefined;
 }
 
 export interface Command extends Invocation {
@@ -39,7 +41,7 @@ export const READER_KEY_OPTION = [
 
 export function invocationOf(io: Io, command: Parsed, formats: readonly Format[] = ["simple", "json"]): Invocation {
   const { globals, format } = globalsAndFormat(command, formats);
-  return { io, globals, format, cluster: chooseCluster(globals) };
+  return { io, globals, format, cluster: chooseCluster(globals), values: command.opts<ProposeOptions>().values };
 }
 
 /** All `keys` vote. With `signs`, they must be administrators'. */

@@ -6,10 +6,12 @@ import type { Draft } from "../../admin/route/draft.ts";
 import { requireReleases } from "../../admin/route/finish.ts";
 import type { ChangeSource, SignOptions } from "../../admin/route/route.ts";
 import { ask } from "../terminal/ask.ts";
+import { usageError } from "../terminal/exit.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { type Command, previewing } from "./connection.ts";
 import { linesText, type Outcome, warningsText } from "./text.ts";
+import { hidesValues, jsonFor } from "./values.ts";
 
 export interface Words {
   /** What the user sees before the prompt. */
@@ -27,10 +29,11 @@ export function findingsText({ options }: Command, { review }: Draft): string {
 }
 
 export async function withDialogue<T>(
-  { io, options }: Command,
+  command: Command,
   { screen, asks = () => true, question, otherwise }: Words,
   run: (options: SignOptions) => Promise<T>,
 ): Promise<T> {
+  const { io, options } = command;
   const { force, without, note, validFor: validMs, wait: waitMs } = options;
   const lines = waitingLines(io);
   let shown: Draft | undefined;
@@ -42,7 +45,13 @@ export async function withDialogue<T>(
       writeReport(io, "stderr", screen(draft));
     },
     async confirm() {
-      if (shown && !options.yes && asks(shown)) await ask(io, [], { question, otherwise: otherwise?.(shown) });
+      if (!shown || options.yes || !asks(shown)) return;
+      // A proposer knows the values, but an approver would answer without having seen them.
+      if (io.stdin.isTTY && !options.propose && hidesValues(command, "stderr", shown.review.steps))
+        throw usageError(
+          "the review lacks its values, so nothing was approved; add --values, or do not redirect stderr",
+        );
+      await ask(io, [], { question, otherwise: otherwise?.(shown) });
     },
     onProgress: ({ text, detail }) => lines.say(text, detail),
     onFindings(findings) {
@@ -66,7 +75,7 @@ export function previewDraft(command: Command, change: ChangeSource): Promise<Dr
   });
 }
 
-export async function printDryRun({ io, format }: Command, { text, json }: Outcome): Promise<void> {
-  if (format === "json") await writeOut(io, `${JSON.stringify(json)}\n`);
-  else writeReport(io, "stdout", text);
+export async function printDryRun(command: Command, { text, json }: Outcome): Promise<void> {
+  if (command.format === "json") await writeOut(command.io, `${jsonFor(command, json)}\n`);
+  else writeReport(command.io, "stdout", text);
 }

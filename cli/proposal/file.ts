@@ -54,7 +54,7 @@ export async function signProposalFile(command: Command, path: string, bytes: Ui
   await withDialogue(command, { screen: () => text, question: APPROVE }, (given) => consent(draft, given));
   for (const administrator of await administratorsOf(command, options.adminKey))
     file = await withApproval(nodeCrypto, file, { administrator, nowMs: Date.now() });
-  writeOutput(io, path, proposalFileText(file));
+  writeOutput(io, path, proposalFileText(file), { isPrivate: true });
   const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
   const lines = [
     `${outputName(path)} has ${signatures} of ${needed} approvals`,

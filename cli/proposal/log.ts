@@ -5,12 +5,13 @@ import type { LoggedChange } from "../../admin/logged-change.ts";
 import { descriptionLines } from "../../admin/review/describe.ts";
 import type { Description } from "../../admin/review/description.ts";
 import { shownName } from "../../protocol/governance/names.ts";
-import type { Format } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";
+import type { Invocation } from "./connection.ts";
 import { linesText } from "./text.ts";
+import { HIDDEN_VALUES, hidesValues, jsonFor, stepFor } from "./values.ts";
 
 interface Entry
-  extends Pick<Description, "type" | "title" | "fields">,
+  extends Pick<Description, "type" | "title" | "fields" | "withoutValues">,
     Omit<LoggedChange, "timestampMs" | "description"> {
   readonly time: string;
   readonly executed: boolean;
@@ -33,13 +34,23 @@ export async function logOf(governance: Governance, limit = Number.MAX_SAFE_INTE
 }
 
 function entryOf({ instance, timestampMs, description, refusal, ...signed }: LoggedChange): Entry {
-  const { type, title, fields } = description;
+  const { type, title, fields, withoutValues } = description;
   const outcome = { executed: refusal === null, refusal: refusal && printableText(refusal) };
-  return { instance, time: timeText(timestampMs), ...outcome, ...signed, type, title, fields };
+  return {
+    instance,
+    time: timeText(timestampMs),
+    ...outcome,
+    ...signed,
+    type,
+    title,
+    fields,
+    ...(withoutValues && { withoutValues }),
+  };
 }
 
-export function logText(log: Log, format: Format): string {
-  if (format === "json") return `${JSON.stringify(log)}\n`;
+export function logText(invocation: Invocation, log: Log): string {
+  const { format } = invocation;
+  if (format === "json") return `${jsonFor(invocation, log)}\n`;
   const { entries, missing } = log;
   const end = missing === null ? "" : `note: ${MISSING[missing]}\n`;
   if (entries.length === 0) return `no changes are recorded\n${end}`;
@@ -50,8 +61,9 @@ export function logText(log: Log, format: Format): string {
     return tableText(["TIME", "INSTANCE", "CHANGE", "SIGNED BY"], rows) + end;
   }
   const lines = entries.flatMap((entry) => {
-    const fields = [{ label: "signed by", value: signed(entry) }, ...entry.fields];
+    const fields = [{ label: "signed by", value: signed(entry) }, ...stepFor(invocation, "stdout", entry).fields];
     return descriptionLines({ title: `${entry.time} ${what(entry)}`, fields, notes: [] });
   });
-  return linesText(lines) + end;
+  const hidden = hidesValues(invocation, "stdout", entries) ? [`note: ${HIDDEN_VALUES}`] : [];
+  return linesText([...lines, ...hidden]) + end;
 }

@@ -34,7 +34,10 @@ export const STEPS_OPTION = ["--steps", "show every signed field before the revi
 export const VALUES_OPTION = ["--values", "show values even if the output is not a terminal"] as const;
 
 /** Whether a preview or review on `stream` has values. Pipes and files end up in logs, and values may be passwords. */
-export function showsValues(options: Pick<ProposeOptions, "values">, stream: Pick<OutputStream, "isTTY">): boolean {
+export function showsValues(
+  options: { readonly values?: boolean | undefined },
+  stream: Pick<OutputStream, "isTTY">,
+): boolean {
   return options.values === true || stream.isTTY === true;
 }
 

@@ -6,12 +6,13 @@ import { isAbridged } from "../../admin/review/effects/phrases.ts";
 import { isStandard } from "../../admin/review/finding.ts";
 import { type Finding, type Review, reviewLines } from "../../admin/review/review.ts";
 import { SHORT_ID_DIGITS, withheldText } from "../../admin/review/rivals.ts";
-import { screenLines } from "../../admin/review/screen.ts";
+import { changeLines, screenLines } from "../../admin/review/screen.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { writeOut, writeVerbatim } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";
 import type { Command, Invocation } from "./connection.ts";
+import { HIDDEN_VALUES, hidesValues, jsonFor, reviewFor } from "./values.ts";
 
 export const linesText = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
 
@@ -20,18 +21,32 @@ export const warningsText = (warnings: readonly Finding[]): string =>
 
 /**
  * What an approver sees before the prompt. The signed fields come first: with `--steps`, if the steps are not standard,
- * or if the screen omits anything. With `--steps`, values are whole instead of a difference. `above` are lines that
+ * or if the screen omits more than the difference. With `--steps`, values are whole instead of a difference. `above` are lines that
  * belong to the screen. A command without `--steps` names another one in `showsFields`.
  */
 export function screenText(
-  { options }: { readonly options: Pick<Command["options"], "steps"> },
-  review: Review,
-  { fieldsOf = reviewLines, above = [`proposal ${review.id}`], validity = true, showsFields = "--steps" } = {},
+  command: Pick<Command, "io" | "values"> & { readonly options: Pick<Command["options"], "steps" | "dryRun"> },
+  whole: Review,
+  { fieldsOf = reviewLines, above = [`proposal ${whole.id}`], validity = true, showsFields = "--steps" } = {},
 ): string {
+  const { steps, dryRun } = command.options;
+  const to = dryRun ? "stdout" : "stderr";
+  const review = reviewFor(command, to, whole);
+  const head = [...above, ...(hidesValues(command, to, whole.steps) ? [HIDDEN_VALUES] : [])];
   const screen = screenLines(review, { validity, showsFields });
-  const shown = options.steps ? { ...review, steps: review.steps.map(({ difference: _, ...step }) => step) } : review;
-  const all = options.steps || !isStandard(review) || screen.some(isAbridged) ? [...fieldsOf(shown), ""] : [];
-  return linesText([...all, ...above, ...screen]);
+  if (!steps && isStandard(review)) {
+    if (!screen.some(isAbridged)) return linesText([...head, ...screen]);
+    const rest = screenLines(review, { validity, showsFields, changesAbove: true });
+    if (!rest.some(isAbridged)) return linesText([...changeLines(review), "", ...head, ...rest]);
+  }
+  const shown = steps ? { ...review, steps: review.steps.map(({ difference: _, ...step }) => step) } : review;
+  return linesText([...fieldsOf(shown), "", ...head, ...screen]);
+}
+
+/** Every signed field, for stdout. */
+export function reviewText(invocation: Invocation, review: Review): string {
+  const hidden = hidesValues(invocation, "stdout", review.steps) ? [HIDDEN_VALUES] : [];
+  return linesText([...reviewLines(reviewFor(invocation, "stdout", review)), ...hidden]);
 }
 
 /** A command's result in both formats. */
@@ -40,8 +55,8 @@ export interface Outcome {
   readonly text: string;
 }
 
-export function printResult({ io, format }: Invocation, { json, text }: Outcome): Promise<void> {
-  return writeOut(io, `${format === "json" ? JSON.stringify(json) : text}\n`);
+export function printResult(invocation: Invocation, { json, text }: Outcome): Promise<void> {
+  return writeOut(invocation.io, `${invocation.format === "json" ? jsonFor(invocation, json) : text}\n`);
 }
 
 /** A command that this user can paste. */
@@ -106,7 +121,7 @@ export function nextLines(invocation: Invocation, info: ProposalInfo): string[] 
 
 export async function printStanding(invocation: Invocation, info: ProposalInfo): Promise<void> {
   const { io, format } = invocation;
-  if (format === "json") return await writeOut(io, `${JSON.stringify(info)}\n`);
+  if (format === "json") return await writeOut(io, `${jsonFor(invocation, info)}\n`);
   await writeOut(io, linesText(standingLines(info)));
   await writeVerbatim(io, linesText(nextLines(invocation, info)));
 }

@@ -1,13 +1,13 @@
 /**
  * Saves receipts and evidence, which cannot be signed again after compaction. So they are synced, and commands that
- * name the same file take turns. The file is replaced atomically, so it always exists, and a private one stays private.
+ * name the same file take turns. The file is replaced atomically, so it always exists. They hold values, so they are private.
  */
 import { hash } from "node:crypto";
-import { constants, copyFileSync, lstatSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { lstatSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
-import { replaceFile } from "../../platform/replace-file.ts";
+import { PRIVATE_MODE, replaceFile } from "../../platform/replace-file.ts";
 import { syncPath } from "../../platform/sync.ts";
 import { CommandExit, usageError } from "../terminal/exit.ts";
 import { type ReceiptFile, unwritable } from "./receipt-file.ts";
@@ -15,6 +15,7 @@ import { type ReceiptFile, unwritable } from "./receipt-file.ts";
 /** A turn takes milliseconds. An older lock is never taken over, because its holder may only be suspended. */
 const TURN_MS_MAX = 30_000;
 const RETRY_MS = 5;
+const NEW_FILE = { flag: "wx", mode: PRIVATE_MODE } as const;
 
 /** Returns the path of the earlier receipt's copy. @throws CommandExit (usage) */
 export async function saveReceipt({ name, path }: ReceiptFile, text: string): Promise<string | null> {
@@ -25,14 +26,13 @@ export async function saveReceipt({ name, path }: ReceiptFile, text: string): Pr
     }
     const lock = lockOf(path);
     if (!(await takes(lock))) {
-      const mode = statSync(path, { throwIfNoEntry: false })?.mode;
-      const aside = await createNumbered(path, (numbered) => writeFileSync(numbered, text, { flag: "wx", mode }));
+      const aside = await createNumbered(path, (numbered) => writeFileSync(numbered, text, NEW_FILE));
       throw usageError(`${name} is locked, so the receipt is in ${aside}; if no other kv is running, remove ${lock}`);
     }
     try {
-      const copy = (numbered: string): void => copyFileSync(path, numbered, constants.COPYFILE_EXCL);
+      const copy = (numbered: string): void => writeFileSync(numbered, readFileSync(path), NEW_FILE);
       const earlier = statSync(path, { throwIfNoEntry: false })?.size ? await createNumbered(path, copy) : null;
-      replaceFile(path, text);
+      replaceFile(path, text, { isPrivate: true });
       await syncPath(dirname(path));
       return earlier;
     } finally {
@@ -48,7 +48,7 @@ export async function saveEvidence(receipt: ReceiptFile | null, text: string): P
   const base = receipt?.path ? receipt.name : "receipt";
   let name = `${base}.evidence`;
   try {
-    const create = (): void => writeFileSync(name, text, { flag: "wx", flush: true });
+    const create = (): void => writeFileSync(name, text, { ...NEW_FILE, flush: true });
     for (let number = 2; !creates(create); number++) name = `${base}.${number}.evidence`;
     await syncPath(dirname(name));
     return name;

@@ -5,6 +5,7 @@ import { writeFile } from "node:fs/promises";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { isVerdictCurrent, type Judgement, judgeFiles, type Verdict } from "../../client/proofs/judge-files.ts";
 import { contradictionRows, type Names, rowsText, verdictText } from "../../client/proofs/verdict-text.ts";
+import { PRIVATE_MODE } from "../../platform/replace-file.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -109,7 +110,7 @@ export async function contentOf(io: Io, path: string): Promise<Uint8Array> {
 
 async function saveEvidence(path: string, text: string): Promise<void> {
   try {
-    await writeFile(path, text, { flag: "wx" });
+    await writeFile(path, text, { flag: "wx", mode: PRIVATE_MODE });
   } catch (cause) {
     throw usageError(`the evidence cannot be written to ${path} ${systemCause(cause)}; specify a new file`);
   }

@@ -54,7 +54,8 @@ export function writeOrderFile(io: Io, path: string, cluster: Digest, order: Ord
     order.type === "statement" ? order.signed.map(encodeSignedStatement) : [encodeAddressList(order.list)]
   ).map((bytes) => hex(bytes));
   const file = { format: 1, clusterId: hex(cluster), type: order.type, signed, ...(later.length > 0 && { later }) };
-  writeOutput(io, path, `${JSON.stringify(file, null, 2)}\n`);
+  const isPrivate = order.type === "statement" && order.signed.some(({ type }) => type === "apply");
+  writeOutput(io, path, `${JSON.stringify(file, null, 2)}\n`, { isPrivate });
 }
 
 export function outdated(path: string): QuorateError {

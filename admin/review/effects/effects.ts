@@ -12,6 +12,7 @@ import { memberOf } from "../../../protocol/ordering/view.ts";
 import { namesGivenBy, type Reviewed, revokingNames } from "../access.ts";
 import { permissionsIn } from "../access-state.ts";
 import { type Transition, transitionOf } from "../after-steps.ts";
+import { deployedPrefix } from "../deploys.ts";
 import type { Description, Field } from "../description.ts";
 import type { Finding } from "../finding.ts";
 import { listNewSeats, partyOfKey, seatKeysOf } from "../parties.ts";
@@ -81,6 +82,7 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
   const { shape, steps, present } = proposed;
   if (!steps.some(concernsAccess)) return { effects: [], warnings: [] };
   const operations = steps.flatMap(operationsIn);
+  const deployed = steps.length === 1 && steps[0] ? deployedPrefix(jointWriteIn(steps[0])) : null;
   if (!present) {
     const text =
       "the present rights, owners and usage are unchecked, so their changes and a loss of history are not shown";
@@ -88,7 +90,7 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
       ...signedRights(crypto, proposed),
       ...signedNames(crypto, proposed),
       ...movedUsage(crypto, proposed, null),
-      ...writeEffects(operations, null),
+      ...writeEffects(operations, null, deployed),
     ];
     return { effects: [{ code: EFFECTS_UNKNOWN, text }, ...signed], warnings: [] };
   }
@@ -105,7 +107,7 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
       ...movedUsage(crypto, proposed, { ...transition, contents: present }),
       ...nameEffects(transition),
       ...losses,
-      ...writeEffects(operations, { ...transition, contents: present }),
+      ...writeEffects(operations, { ...transition, contents: present }, deployed),
       ...usage.effects,
     ],
     warnings: [...keptRightsWarnings(transition), ...unrevokedWarnings(transition, shape), ...usage.warnings],

@@ -2,8 +2,13 @@
 
 import { quotedBytes } from "../../../client/base/text.ts";
 import { bytesOf } from "../../../protocol/base/bytes.ts";
+import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
+import { rangeText } from "../../../protocol/store/refusal-text.ts";
 
 export const quotedKey = (key: string): string => quotedBytes(bytesOf(key));
+
+/** For a change that some key of the range has had. */
+export const someKeyText = (range: KeyRange): string => rangeText(range, quotedKey).replace(/^all keys/, "a key");
 
 export function append<K, V>(groups: Map<K, V[]>, key: K, value: V): void {
   if (!groups.get(key)?.push(value)) groups.set(key, [value]);

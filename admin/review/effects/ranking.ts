@@ -99,12 +99,18 @@ function namesText(names: readonly string[], parties: readonly string[]): string
   return [...listed, ...(others > 0 ? [`${counted(others, "name")} of no party`] : [])].join(", ");
 }
 
+/** Half a name would look like a key. */
+function cutToFolder(prefix: string, length: number): string {
+  if (prefix.length <= length) return prefix;
+  return prefix.slice(0, prefix.lastIndexOf("/", length - 1) + 1 || length);
+}
+
 /** Shortens the prefixes until they fit, so that none can hide behind others. */
 function coveringText(all: readonly string[]): string {
   const prefixes = canonicalPrefixes(all);
   if (prefixes[0] === "") return "every key";
   for (let length = OBJECTS_LENGTH_MAX; length > 0; length--) {
-    const text = canonicalPrefixes(prefixes.map((prefix) => prefix.slice(0, length)))
+    const text = canonicalPrefixes(prefixes.map((prefix) => cutToFolder(prefix, length)))
       .map(quotedKey)
       .join(", ");
     if (text.length <= OBJECTS_LENGTH_MAX) return `keys that begin with ${text}`;

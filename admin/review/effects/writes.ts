@@ -27,7 +27,12 @@ export interface Known extends Transition {
 
 const partyText = (name: string): string => (isPartyName(name) ? name : quotedKey(name));
 
-export function writeEffects(operations: readonly JointOperation[], known: Known | null): Effect[] {
+/** `deployed` is the prefix of a deploy, whose difference lists the keys. */
+export function writeEffects(
+  operations: readonly JointOperation[],
+  known: Known | null,
+  deployed: string | null,
+): Effect[] {
   const effects: Effect[] = [];
   const keysByVerb = new Map<string, KeyRange[]>();
   for (const operation of operations) {
@@ -43,12 +48,15 @@ export function writeEffects(operations: readonly JointOperation[], known: Known
     ...(mayEndPolicy(operations, known) ? [POLICY_ENDS] : []),
     ...(known ? [...disowned(operations, known), ...freed(operations, known)] : []),
     ...(isReserved ? [RESERVED_KEY] : []),
-    ...[...keysByVerb].map(([verb, ranges]) => ({
-      code: "DATA",
-      text: `it ${verb} ${[...new Set(ranges.map((range) => rangeText(range, quotedKey)))].join(", ")}`,
-      ...factsOf(`it ${verb}`, ranges),
-    })),
+    ...(deployed === null
+      ? [...keysByVerb].map(([verb, ranges]) => dataEffect(verb, ranges))
+      : [{ code: "DATA", text: `it ${[...keysByVerb.keys()].join(" and ")} keys under ${quotedKey(deployed)}` }]),
   ];
+}
+
+function dataEffect(verb: string, ranges: readonly KeyRange[]): Effect {
+  const text = `it ${verb} ${[...new Set(ranges.map((range) => rangeText(range, quotedKey)))].join(", ")}`;
+  return { code: "DATA", text, ...factsOf(`it ${verb}`, ranges) };
 }
 
 const RESERVED_KEY: Finding = {

@@ -10,6 +10,7 @@ import { compare, op } from "../../../client/kv/operations.ts";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { renderProposal } from "../apps/console/proposal-page.ts";
+import { testIo } from "../cli/streams.ts";
 import { outcome, Shared } from "../service/rules/fixture.ts";
 import { put, remove } from "../service/store/fixture.ts";
 import { reviewed } from "./named-parties.ts";
@@ -65,7 +66,7 @@ test("a deploy reads as its guard and the keys that are added, changed and remov
       (17 unchanged lines)
   + "app/new" = "2"
   - "app/old", was "1"
-  note: 3 keys: 1 added, 1 changed, 1 removed
+  note: 3 settings: 1 added, 1 changed, 1 removed
 `);
   expect([shown.warnings, execute()]).toEqual([[], "executed"]);
 });
@@ -74,10 +75,10 @@ test("the prompt and the console show the same lines, and the fields and --steps
   const review = await deployed().review();
   const { difference = [], fields = [] } = review.steps[0] ?? {};
   expect(renderProposal(review)).toContain(difference.join("\n"));
-  expect(screenText({ options: {} }, review)).toContain(difference.join("\n  "));
+  expect(screenText({ options: {}, io: testIo(), values: true }, review)).toContain(difference.join("\n  "));
   const whole = `"${NEW.replaceAll("\n", "\\u{a}")}"`;
   expect(fields).toContainEqual({ label: "new", value: whole });
-  expect(screenText({ options: { steps: true } }, review)).toContain(whole);
+  expect(screenText({ options: { steps: true }, io: testIo(), values: true }, review)).toContain(whole);
 });
 
 test.each<[string, Conditions]>([
@@ -141,7 +142,7 @@ test.each([
   const { cluster, review, execute } = deployed();
   cluster.tries("bob", ...commands);
   const shown = await review();
-  expect(textOf(shown)).toContain('this will be refused, because of a later write to all keys under "app/"');
+  expect(textOf(shown)).toContain('this will be refused, because of a later write to a key under "app/"');
   expect([isWhole(shown), execute()]).toEqual([true, "CONFLICT"]);
 });
 
@@ -157,10 +158,12 @@ test("a deploy is outdated by a permanent key where it requires leases", async (
   expect(execute()).toBe("CONFLICT");
 });
 
-test("a deploy that is done has no difference, because the old values are gone", async () => {
+test("a deploy that is done shows what it wrote and removed, without taking the result for the old values", async () => {
   const { review, execute } = deployed();
   execute();
-  expect((await review({ done: true })).steps[0]).not.toHaveProperty("difference");
+  expect((await review({ done: true })).steps[0]?.difference).toEqual(
+    expect.arrayContaining(["  + 20: eve", '~ "app/new": (unknown) -> "2"; its type is unchecked', '- "app/old"']),
+  );
 });
 
 test("comparisons that only resemble a guard read differently", () => {

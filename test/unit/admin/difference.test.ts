@@ -51,6 +51,8 @@ const unescaped = (text: string): string =>
 /** Applies the lines as protocol section 11 describes them. */
 function patched(before: string, [head = "", ...rows]: readonly string[]): string {
   const [, short] = /(?:->|=) "((?:[^"\\]|\\.)*)"(?: \(hex \w+\))?$/.exec(head) ?? [];
+  const [, inline] = /^ {2}\+ "((?:[^"\\]|\\.)*)"(?: \(hex \w+\))?$/.exec(rows[1] ?? "") ?? [];
+  if (inline !== undefined) return unescaped(inline);
   if (short !== undefined) return unescaped(short);
   const lines = before.match(/[^\n]*\n|[^\n]+/g) ?? [];
   const old = lines.flatMap(
@@ -86,11 +88,14 @@ test("no key or value forges a line or hides a character, also when a pager wrap
       const [head, ...rows] = lines;
       expect(head).toMatch(/^[+~] "/);
       for (const row of rows)
-        expect(row).toMatch(/^ {2}[-+ ] +\d+: |^ {4}\((\d+ unchanged (lines|pieces)|hex \w+|no final newline)\)$/);
+        expect(row).toMatch(
+          /^ {2}[-+ ] +\d+: |^ {2}[-+] "|^ {4}\((\d+ unchanged (lines|pieces)|hex \w+|no final newline|changed part: .*".*)\)$/,
+        );
       expect(lines.join("")).not.toMatch(/[\p{C}\p{DI}\u2800]|(?! )\p{Z}/u);
-      for (const line of lines) expect(line.replace(/^ {2}[-+ ] +\d+: {1,33}|^ {4}/, "")).not.toMatch(/ {2}| $/);
+      for (const line of lines)
+        expect(line.replace(/^ {2}[-+ ] +\d+: {1,33}|^ {4}|^ {2}(?=[-+])/, "")).not.toMatch(/ {2}| $/);
       const io = testIo();
-      writeReport(io, "stdout", lines.filter((line) => !line.startsWith("    (")).join("\n"));
+      writeReport(io, "stdout", lines.filter((line) => !line.startsWith("    (hex")).join("\n"));
       for (const row of io.out().split("\n")) expect(row.length).toBeLessThanOrEqual(80);
     }
   });
@@ -119,6 +124,20 @@ test("compact JSON is compared item by item", () => {
   const lines = linesOf(list, list.replace("user20", "eve"));
   expect(lines).toContain("    (17 unchanged pieces)");
   expect(lines.filter((line) => /^ {2}[-+]/.test(line))).toEqual(['  - 1: "user20", \\', '  + 1: "eve", \\']);
+});
+
+test("the changed part of a long line is named", () => {
+  const url = "postgres://db.example.org/shop?sslmode=require&pool=5";
+  expect(linesOf(url, url.replace("require", "disable"))).toEqual([
+    '~ "k"',
+    '  - "postgres://db.example.org/shop?sslmode=require&pool=5"',
+    '  + "postgres://db.example.org/shop?sslmode=disable&pool=5"',
+    '    (changed part: "require" -> "disable")',
+  ]);
+});
+
+test("only letters that others resemble are followed by their hex", () => {
+  expect(linesOf("K\u00f6ln", "Ko\u0308ln")).toEqual(['~ "k": "K\u00f6ln" -> "Ko\u0308ln" (hex 4b6fcc886c6e)']);
 });
 
 test("bytes that are not UTF-8 are shown whole, in hex", () => {

@@ -19,6 +19,7 @@ import {
 import type { Proposal, Step } from "../../../protocol/governance/proposal.ts";
 import { encodeStep, STATEMENTS } from "../../../protocol/governance/statements.ts";
 import { renderProposal } from "../apps/console/proposal-page.ts";
+import { testIo } from "../cli/streams.ts";
 import { crypto } from "../protocol/view-fixture.ts";
 import { id, keyOf, only } from "../service/rules/fixture.ts";
 import { ADMINISTRATORS, EVERYDAY, NEW_KEY, parties, party, proposed, rotation, VIEW } from "./everyday.ts";
@@ -37,7 +38,8 @@ function offline(what: Proposal | readonly Step[], context: Partial<OfflineConte
 }
 
 /** Without the id, which differs for any two proposals but tells an approver nothing. */
-const print = (review: Review): string => screenText({ options: {} }, { ...review, id: "" });
+const print = (review: Review): string =>
+  screenText({ options: {}, io: testIo(), values: true }, { ...review, id: "" });
 
 const grant = (...prefixes: string[]): ProposedChange => ({
   type: "grant",

@@ -10,6 +10,7 @@ import { timeText } from "../../../../client/base/text.ts";
 import type { Named, ProposalLine } from "../../api.ts";
 import { addressOf } from "../address.ts";
 import { type Child, make, time } from "../dom.ts";
+import { changesList } from "./changes.ts";
 import {
   type CommandOf,
   capital,
@@ -97,11 +98,14 @@ function item(proposal: ProposalLine): HTMLElement {
 export function proposalPage(proposal: ProposalInfo, administrators: readonly Named[], command: CommandOf): Child[] {
   const { review, reason } = proposal;
   const commands = commandsFor(proposal, command);
-  const changes = changeLines(review);
+  // An ended proposal has no effects, by which `changeLines` tells data from rules.
+  const changes = isOpen(proposal)
+    ? changeLines(review)
+    : review.steps.flatMap(({ difference = [], withoutValues }) => (withoutValues ? difference : []));
   return [
     heading(headline(review.title), standing(proposal), reason === null ? null : `. ${sentence(reason)}`),
     review.mainEffects?.length ? section("Effect", effects(review.mainEffects)) : null,
-    changes.length > 0 ? section("Changes", difference(changes)) : null,
+    changes.length > 0 ? section("Changes", changesList(changes)) : null,
     review.keysToConfirm?.length ? section("Keys to confirm with their owner", fields(review.keysToConfirm)) : null,
     noteOf(review.note),
     findings(review),
@@ -118,12 +122,6 @@ function headline(title: string): string {
 
 function effects(all: readonly Pick<Finding, "text">[]): HTMLElement {
   return make("ul", { class: "effects" }, ...all.map(({ text }) => make("li", {}, ...effectParts(text))));
-}
-
-function difference(lines: readonly string[]): HTMLElement {
-  const toneOf = (line: string): string => (/^ *\+/.test(line) ? "added" : /^ *-/.test(line) ? "removed" : "equal");
-  const rows = lines.map((line) => make("li", { class: toneOf(line) }, make("code", {}, line)));
-  return make("ol", { class: "difference" }, ...rows);
 }
 
 /** Like `kv`, it hides the steps only if the rest of the page has all that they sign. */
