@@ -7,8 +7,8 @@ import { dirname, join } from "node:path";
 export const PRIVATE_MODE = 0o600;
 
 /**
- * The file keeps its mode, unless it `isPrivate`; `newMode` is for a new one. With `flush`, the content is on disk before
- * it has the name.
+ * The file keeps its mode, unless it `isPrivate`; `newMode` is for a new one. With `flush`, the content is on disk
+ * before it has the name.
  */
 export function replaceFile(
   path: string,

@@ -50,7 +50,8 @@ export function requireReplaceable(path: string, type: string | undefined): void
 }
 
 /**
- * After a change has gone to stdout, the command's messages go to stderr. `isPrivate` is for a file that can hold values.
+ * After a change has gone to stdout, the command's messages go to stderr. `isPrivate` is for a file that can hold
+ * values.
  * @throws CommandExit (usage)
  */
 export function writeOutput(io: Io, path: string, text: string, { isPrivate = false } = {}): void {

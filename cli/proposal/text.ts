@@ -21,8 +21,8 @@ export const warningsText = (warnings: readonly Finding[]): string =>
 
 /**
  * What an approver sees before the prompt. The signed fields come first: with `--steps`, if the steps are not standard,
- * or if the screen omits more than the difference. With `--steps`, values are whole instead of a difference. `above` are lines that
- * belong to the screen. A command without `--steps` names another one in `showsFields`.
+ * or if the screen omits more than the difference. With `--steps`, values are whole instead of a difference. `above`
+ * are lines that belong to the screen. A command without `--steps` names another one in `showsFields`.
  */
 export function screenText(
   command: Pick<Command, "io" | "values"> & { readonly options: Pick<Command["options"], "steps" | "dryRun"> },

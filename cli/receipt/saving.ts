@@ -1,6 +1,7 @@
 /**
  * Saves receipts and evidence, which cannot be signed again after compaction. So they are synced, and commands that
- * name the same file take turns. The file is replaced atomically, so it always exists. They hold values, so they are private.
+ * name the same file take turns. The file is replaced atomically, so it always exists. They hold values, so they are
+ * private.
  */
 import { hash } from "node:crypto";
 import { lstatSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";

@@ -73,6 +73,7 @@ export function rankEffects(
           ...factTexts(
             all.flatMap(({ facts = [] }) => facts),
             parties,
+            code === "DATA" ? cutToFolder : (prefix, length) => prefix.slice(0, length),
           ),
         ].join("; ")} (see the steps)`,
       },
@@ -81,13 +82,15 @@ export function rankEffects(
   return { effects: plain([...byKind.values()].flat()), mainEffects };
 }
 
-function factTexts(facts: readonly Fact[], parties: readonly string[]): string[] {
+type Cut = (prefix: string, length: number) => string;
+
+function factTexts(facts: readonly Fact[], parties: readonly string[], cut: Cut): string[] {
   const byVerb = new Map<string, Fact[1][]>();
   for (const [verb, object] of facts) append(byVerb, verb, object);
   return [...byVerb].map(([verb, objects]) => {
     const names = [...new Set(objects.filter((each) => typeof each === "string"))].sort();
     const prefixes = objects.flatMap((each) => (typeof each === "string" ? [] : each.prefix));
-    return `${verb} ${prefixes.length > 0 ? coveringText(prefixes) : namesText(names, parties)}`;
+    return `${verb} ${prefixes.length > 0 ? coveringText(prefixes, cut) : namesText(names, parties)}`;
   });
 }
 
@@ -99,18 +102,18 @@ function namesText(names: readonly string[], parties: readonly string[]): string
   return [...listed, ...(others > 0 ? [`${counted(others, "name")} of no party`] : [])].join(", ");
 }
 
-/** Half a name would look like a key. */
+/** Among written keys, half a name would look like one of them. */
 function cutToFolder(prefix: string, length: number): string {
   if (prefix.length <= length) return prefix;
   return prefix.slice(0, prefix.lastIndexOf("/", length - 1) + 1 || length);
 }
 
 /** Shortens the prefixes until they fit, so that none can hide behind others. */
-function coveringText(all: readonly string[]): string {
+function coveringText(all: readonly string[], cut: Cut): string {
   const prefixes = canonicalPrefixes(all);
   if (prefixes[0] === "") return "every key";
   for (let length = OBJECTS_LENGTH_MAX; length > 0; length--) {
-    const text = canonicalPrefixes(prefixes.map((prefix) => cutToFolder(prefix, length)))
+    const text = canonicalPrefixes(prefixes.map((prefix) => cut(prefix, length)))
       .map(quotedKey)
       .join(", ");
     if (text.length <= OBJECTS_LENGTH_MAX) return `keys that begin with ${text}`;

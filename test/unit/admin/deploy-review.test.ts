@@ -75,7 +75,7 @@ test("the prompt and the console show the same lines, and the fields and --steps
   const review = await deployed().review();
   const { difference = [], fields = [] } = review.steps[0] ?? {};
   expect(renderProposal(review)).toContain(difference.join("\n"));
-  expect(screenText({ options: {}, io: testIo(), values: true }, review)).toContain(difference.join("\n  "));
+  expect(screenText({ options: {}, io: testIo(), values: true }, review)).toContain(difference.join("\n"));
   const whole = `"${NEW.replaceAll("\n", "\\u{a}")}"`;
   expect(fields).toContainEqual({ label: "new", value: whole });
   expect(screenText({ options: { steps: true }, io: testIo(), values: true }, review)).toContain(whole);
