@@ -2,10 +2,10 @@
  * Steps that all imports share. Guarantees, unless an option says otherwise:
  * - No history is deleted.
  * - No key that expires becomes permanent.
- * - An import that misses data of its source fails.
+ * - An import that misses data of its source fails. That includes rules, quotas and offers, which no put can set.
  */
-import { latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { isPolicyOrSuccessorKey, OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
@@ -48,6 +48,12 @@ export function requireAccepted(gap: string, { allowIncomplete }: Acceptance): v
 }
 
 export const INERT_POLICY = "rules and quotas have no effect, so set them with kv rule set and kv rule quota";
+
+/** Whether the key holds a rule, a quota, an offer or the successor of a party. */
+export function isReserved({ key }: { readonly key: Uint8Array }): boolean {
+  const name = latin1(key);
+  return isPolicyOrSuccessorKey(name) || name.startsWith(OFFER_PREFIX);
+}
 
 export class Arrival {
   readonly leasedKeys: ArrivalOptions["leasedKeys"];
@@ -149,19 +155,36 @@ export class Arrival {
     );
   }
 
-  /** Leaves out rules, quotas and offers if the cluster has a policy. They are counted in `found`. */
-  async withoutPolicy<T extends { key: Uint8Array }>(records: readonly T[], found = this.#reserved) {
-    const isReserved = ({ key }: T): boolean =>
-      isPolicyOrSuccessorKey(latin1(key)) || latin1(key).startsWith(OFFER_PREFIX);
-    for (const { key } of records.filter(isReserved)) found.add(key);
-    if (found.count > 0) this.#hasPolicy ??= (await this.#kv.whoami()).hasPolicy;
-    return this.#hasPolicy ? records.filter((record) => !isReserved(record)) : records;
+  /**
+   * Leaves out rules, quotas and offers. Those that the cluster lacks are counted in `lost`.
+   * @throws LineError unless the user accepts that loss
+   */
+  async withoutPolicy<T extends KeyValue>(records: readonly T[], lost = this.#reserved): Promise<readonly T[]> {
+    const reserved = records.filter(isReserved);
+    if (reserved.length === 0) return records;
+    for (const record of reserved) if (!(await this.#isInForce(record))) lost.add(record.key);
+    if (lost.count > 0) {
+      const todo = "set rules and quotas with kv rule set and kv rule quota";
+      requireAccepted(`cannot import ${lost} holding rules, quotas or offers; ${todo}`, this.#options);
+      this.incomplete = true;
+    }
+    return records.filter((record) => !isReserved(record));
+  }
+
+  async #isInForce({ key, value }: KeyValue): Promise<boolean> {
+    // Without a policy, such a key is an ordinary one, and protects nothing.
+    this.#hasPolicy ??= (await this.#kv.whoami()).hasPolicy;
+    if (!this.#hasPolicy) return false;
+    const stored = await this.#kv
+      .get(key)
+      .catch((error: unknown) => (hasCode(error, "NOT_PERMITTED") ? null : Promise.reject(error)));
+    return stored !== null && sameBytes(stored.value, value);
   }
 
   /** Leaves out the records that expire, drops their lease, or replaces it with a TTL. */
   async *withoutLeases(groups: AsyncIterable<RecordGroup>): AsyncGenerator<RecordGroup> {
     for await (const { records, share } of groups) {
-      const kept = (await this.withoutPolicy(records)).flatMap((record) => this.#withoutLease(record));
+      const kept = await this.withoutPolicy(records.flatMap((record) => this.#withoutLease(record)));
       await this.prepareFor(kept);
       yield { records: kept, share };
     }
@@ -176,8 +199,8 @@ export class Arrival {
   }
 
   tellLeftOut(): void {
-    const what = `${this.#hasPolicy ? "skipped" : "found"} ${this.#reserved} holding rules, quotas or offers`;
-    if (this.#reserved.count > 0) this.note(`${what}; imported ${INERT_POLICY}`);
+    if (this.#reserved.count > 0 && this.incomplete)
+      this.note(`warning: skipped ${this.#reserved} holding rules, quotas or offers; imported ${INERT_POLICY}`);
     if (this.leftOut.count === 0) return;
     const why = this.leasedKeys === "lease" ? "whose lease has ended in etcd" : "of locks, or with a lease";
     this.note(`skipped ${this.leftOut} ${why}`);

@@ -13,8 +13,9 @@ import { printable } from "../terminal/text.ts";
 import { parseEnvSettings } from "./config-env.ts";
 import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, guessFormat, TOO_LARGE } from "./config-formats.ts";
 import { type FileTypes, parseJsonValue, settingsOf } from "./config-object.ts";
-import type { Value } from "./config-values.ts";
+import { checkNamesSize, type Value } from "./config-values.ts";
 import { openFile, peeked } from "./files.ts";
+import { checkJsonNames, withoutInnerMarks } from "./invisible-characters.ts";
 import type { RecordGroup } from "./records.ts";
 import type { Source } from "./sources.ts";
 import { parseYamlValue } from "./yaml-values.ts";
@@ -34,8 +35,13 @@ export interface Config {
 }
 
 const PARSERS: Record<ConfigFormat, (text: string) => Value> = {
-  json: parseJsonValue,
-  yaml: parseYamlValue,
+  json(marked) {
+    const text = withoutInnerMarks(marked);
+    const value = parseJsonValue(text);
+    checkJsonNames(text);
+    return value;
+  },
+  yaml: (text) => parseYamlValue(withoutInnerMarks(text)),
   env: (text) => Array.from(parseEnvSettings(text), ([name, value]) => ({ name, value })),
 };
 
@@ -82,10 +88,12 @@ async function* groupsOf(
 
 /** @throws LineError, CommandExit (usage) */
 export async function readConfig(io: Io, file: string, options: ConfigOptions): Promise<Config> {
-  const { stream } = await peeked(isStdin(file) ? { stream: io.stdin, bytesTotal: null } : openFile(file));
+  const { stream, bytesTotal } = await peeked(isStdin(file) ? { stream: io.stdin, bytesTotal: null } : openFile(file));
   const bytes = await readAll(Readable.from(stream), CONFIG_BYTES_MAX);
   if (bytes === null) throw new LineError(TOO_LARGE);
-  return parseConfig(bytes, options);
+  const config = parseConfig(bytes, options);
+  // Many editors write no final newline. Only in a pipe does its lack suggest that the writer failed.
+  return bytesTotal === null ? config : { ...config, isFinished: true, openKey: null };
 }
 
 /** @throws LineError */
@@ -101,7 +109,9 @@ export function parseConfig(bytes: Uint8Array, { format, prefix, plainKeys }: Co
   const types: FileTypes = { exceptions: new Map(), names: new Map(), isNeeded: false };
   let expanded = 0;
   let emptyLast: Uint8Array | null = null;
-  for (const [name, value] of settingsOf(PARSERS[format](text), plainKeys ? null : types)) {
+  const root = PARSERS[format](text);
+  checkNamesSize(root, text.length);
+  for (const [name, value] of settingsOf(root, plainKeys ? null : types)) {
     if (settings.has(name)) throw new LineError(`${quoted(name.slice(0, 100))} appears twice; remove one`);
     if (name === "") throw new LineError("a setting has an empty name");
     expanded += name.length + value.length;

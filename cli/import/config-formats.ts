@@ -1,5 +1,10 @@
 /** The formats of configuration files. The parsers are in other files, which are loaded only when they are needed. */
 
+import { statSync } from "node:fs";
+import { readLimited } from "../../platform/read-limited.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { isJsonConfig } from "./json-kind.ts";
+
 export const CONFIG_FORMATS = ["json", "yaml", "env"] as const;
 export type ConfigFormat = (typeof CONFIG_FORMATS)[number];
 
@@ -19,9 +24,20 @@ export const UNTYPED = "store the file without types, with --plain-keys";
 export const CONFIG_BYTES_MAX = 4 * 1024 * 1024;
 export const TOO_LARGE = `the configuration exceeds ${CONFIG_BYTES_MAX / 2 ** 20} MiB; use JSON lines, without --format`;
 
-/** JSON is never implied, because exports are JSON too. */
-export function formatOfFile(file: string | undefined): ConfigFormat | undefined {
-  return /\.ya?ml$/i.test(file ?? "") ? "yaml" : /\.env$/i.test(file ?? "") ? "env" : undefined;
+/** The format that a file implies without `--format`; undefined for records. For `.json`, the content decides. */
+export function formatOfFile(file = ""): ConfigFormat | undefined {
+  if (/\.ya?ml$/i.test(file)) return "yaml";
+  if (/\.env$/i.test(file)) return "env";
+  if (!/\.json$/i.test(file)) return undefined;
+  try {
+    // Looking into a named pipe would use up its content.
+    if (!statSync(file).isFile()) return undefined;
+    return isJsonConfig(fileText(readLimited(file, CONFIG_BYTES_MAX))) ? "json" : undefined;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+    // The reader names the cause.
+    return "json";
+  }
 }
 
 const DESCRIPTIONS: Record<ConfigFormat, string> = { json: "a plain JSON object", yaml: "YAML", env: "a .env file" };

@@ -1,6 +1,7 @@
 /** The values of a JSON or YAML file, and their JSON text. Scalars keep their spelling, and names their order. */
 import { DEPTH_MAX } from "../../protocol/config/deployed-settings.ts";
 import { LineError } from "../input/jsonl.ts";
+import { escapeInvisible } from "./invisible-characters.ts";
 
 export const TOO_DEEP = `the configuration is nested more than ${DEPTH_MAX} levels deep`;
 
@@ -38,9 +39,36 @@ export class List<Item> {
   }
 }
 
+/** Characters of full names: for any file, for each of its characters, and at most. */
+const NAMES_BUDGET = { base: 2 ** 20, factor: 64, max: 2 ** 24 };
+
+/**
+ * Aliases and deep nesting let a small file have very many long names, and the name of each object is held too.
+ * @throws LineError
+ */
+export function checkNamesSize(root: Value, fileLength: number): void {
+  const budget = Math.min(NAMES_BUDGET.max, NAMES_BUDGET.base + NAMES_BUDGET.factor * fileLength);
+  let total = 0;
+  const count = (value: Value, pathLength: number, depth: number): void => {
+    if (!Array.isArray(value)) return;
+    if (depth > DEPTH_MAX && value.length > 0) throw new LineError(TOO_DEEP);
+    for (const entry of value) {
+      const length = pathLength + entry.name.length + 1;
+      total += length;
+      if (total > budget)
+        throw new LineError(
+          `the full names of the settings and objects exceed ${budget} characters; use fewer aliases or levels`,
+        );
+      count(entry.value, length, depth + 1);
+    }
+  };
+  count(root, 0, 0);
+}
+
 export interface JsonLayout {
   /** The number of objects around the value. */
   readonly depth: number;
+  /** As a file, whose names must show their invisible characters to be read again. */
   readonly isIndented?: boolean;
   readonly charactersMax: number;
 }
@@ -55,6 +83,8 @@ export function jsonText(root: Value, { depth, isIndented = false, charactersMax
     return length <= charactersMax;
   };
   const lineBreak = (level: number): string => (isIndented ? `\n${"  ".repeat(level)}` : "");
+  const nameText = (name: string): string =>
+    isIndented ? escapeInvisible(JSON.stringify(name)) : JSON.stringify(name);
   const write = (value: Value, level: number): boolean => {
     if (typeof value === "string") return add(JSON.stringify(value));
     if (value instanceof Literal) return add(value.json);
@@ -66,9 +96,7 @@ export function jsonText(root: Value, { depth, isIndented = false, charactersMax
     const fits =
       value instanceof List
         ? value.items.every((item, at) => begin(at) && write(item, level + 1))
-        : value.every(
-            (entry, at) => begin(at) && add(JSON.stringify(entry.name) + colon) && write(entry.value, level + 1),
-          );
+        : value.every((entry, at) => begin(at) && add(nameText(entry.name) + colon) && write(entry.value, level + 1));
     return fits && add(lineBreak(level) + close);
   };
   return write(root, depth) ? parts.join("") : null;

@@ -136,7 +136,8 @@ async function* recordsOf(begun: Begun): AsyncGenerator<RecordGroup> {
   const queued: (ImportRecord & { readonly createRevision: number })[] = [];
   // The first write deletes the history, so find out before it whether etcd's keys can all be copied.
   if (count > 0 && (await arrival.deletesHistory()))
-    for await (const page of wholePages(begun)) page.filter(isCopied).forEach(requireFit);
+    for await (const page of wholePages(begun))
+      (await arrival.withoutPolicy(page, new NamedKeys())).filter(isCopied).forEach(requireFit);
   let read = 0;
   for await (const page of wholePages(begun)) {
     const entries = await arrival.withoutPolicy(page);

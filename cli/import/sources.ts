@@ -5,6 +5,7 @@ import { deserialize, serialize } from "node:v8";
 import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { RESERVED_PREFIX } from "../../protocol/governance/rules.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import type { VerifiedSnapshot } from "../../server/snapshot/verify.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
@@ -17,7 +18,7 @@ import { knownViews, withVerified } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { NamedKeys } from "../terminal/named-keys.ts";
-import { type Acceptance, requireAccepted } from "./arrival.ts";
+import { type Acceptance, isReserved, requireAccepted } from "./arrival.ts";
 import { type FileEvents, type ImportFile, isFromEtcdctl, openFile, peeked, type Reader, readerOf } from "./files.ts";
 import type { RecordGroup } from "./records.ts";
 
@@ -35,8 +36,11 @@ interface SourceOptions {
   readonly prefix?: string;
   /** Accept a snapshot that only replaced keys have signed. */
   readonly formerView?: boolean | undefined;
-  /** If given, a regular file is checked to its end first, and accepted as these options say. */
-  readonly check?: Acceptance & Pick<FileEvents, "keepsLeased" | "ignoresLeases">;
+  /**
+   * If given, a regular file is checked to its end first, and accepted as these options say. Its rules, quotas and
+   * offers, and those of a snapshot, then come first, so that they can be refused before any write.
+   */
+  readonly check?: (Acceptance & Pick<FileEvents, "keepsLeased" | "ignoresLeases">) | undefined;
   /** Refuse keys with a lease: in a pipe when they arrive, and otherwise before the first record. */
   readonly refusesLeased?: boolean;
 }
@@ -51,11 +55,11 @@ export async function openSource(
   file: string,
   { prefix = "", formerView, check, refusesLeased = false }: SourceOptions,
 ): Promise<Source> {
-  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased });
+  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased, check });
   const open = async (unread: ImportFile): Promise<Source> => {
     const input = await peeked(unread);
     if (latin1(input.begin).startsWith(SNAPSHOT_MAGIC))
-      return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased, pipe: input.stream });
+      return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased, check, pipe: input.stream });
     const all = await readerOf(input);
     const reader: Reader = refusesLeased ? (events) => refusingLeased(all(events), input.bytesTotal === null) : all;
     if (check && input.bytesTotal !== null) return await openChecked(file, reader, check);
@@ -85,6 +89,7 @@ async function openChecked(
   acceptance: NonNullable<SourceOptions["check"]>,
 ): Promise<Source> {
   let etcdRevision = 0;
+  let hasReserved = false;
   const check: FileEvents = {
     allowEmptyValues: acceptance.allowEmptyValues,
     keepsLeased: acceptance.keepsLeased,
@@ -96,14 +101,28 @@ async function openChecked(
     omit: (text) => requireAccepted(text, acceptance),
   };
   try {
-    for await (const _ of reader(check));
+    for await (const { records } of reader(check)) hasReserved ||= records.some(isReserved);
   } catch (error) {
     throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
   }
   return async (events, use) => {
     events.onEtcdRevision(etcdRevision);
-    return await use((await readerOf(openFile(file)))(events));
+    const groups = async function* (listener: FileEvents) {
+      yield* (await readerOf(openFile(file)))(listener);
+    };
+    return await use(hasReserved ? reservedFirst(groups(check), groups(events)) : groups(events));
   };
+}
+
+/** Takes two readings of the same records. */
+async function* reservedFirst(
+  first: AsyncIterable<RecordGroup>,
+  second: AsyncIterable<RecordGroup>,
+): AsyncGenerator<RecordGroup> {
+  const reserved: KeyValue[] = [];
+  for await (const { records } of first) reserved.push(...records.filter(isReserved));
+  yield { records: reserved, share: null };
+  for await (const { records, share } of second) yield { records: records.filter((each) => !isReserved(each)), share };
 }
 
 /**
@@ -129,6 +148,7 @@ async function openSnapshot(
     prefix = "",
     formerView,
     refusesLeased,
+    check,
     pipe,
   }: SourceOptions & { readonly file: string; readonly pipe?: ImportFile["stream"] },
 ): Promise<Source> {
@@ -148,7 +168,8 @@ async function openSnapshot(
         if (leased?.count) throw usageError(`${leasedText(`${leased}`)} (nothing was imported)`);
         writeErr(io, warningsText(file, summary, known));
         events.onProven?.();
-        return use(snapshotRecords(contents, prefix));
+        const groups = snapshotRecords(contents, prefix);
+        return use(check ? reservedFirst(snapshotRecords(contents, RESERVED_PREFIX), groups) : groups);
       });
     return pipe ? withCopy(pipe, read) : read(file);
   };

@@ -1,7 +1,7 @@
 /**
- * Reads the value of a YAML document, in time that is linear in its size. Scalars keep their spelling. An alias shares
- * the value of its anchor; the library's own conversion would search the document for each one.
- * No error quotes a value, which may be a secret.
+ * Reads the value of a YAML document, in time that is linear in its size. Scalars keep their spelling, unless the file
+ * declares their type. An alias shares the value of its anchor; the library's own conversion would search the document
+ * for each one. No error quotes a value, which may be a secret.
  */
 
 import {
@@ -21,10 +21,13 @@ import { lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
 import { counted } from "../terminal/text.ts";
 import { type Entry, List, Literal, NULL, TOO_DEEP, type Value } from "./config-values.ts";
+import { checkWrittenName, findInvisible, isPaddedAscii } from "./invisible-characters.ts";
+import { jsonOfPlain, jsonOfTagged, type YamlVersion } from "./yaml-scalars.ts";
 
 /** The library's tree takes hundreds of bytes for each. A setting on its own line has up to eight. */
 const TOKENS_MAX = 1_000_000;
-const MERGED_ENTRIES_MAX = 4_000_000;
+/** Entries that merges copy: in any file, for each of its characters, and at most. */
+const MERGE_BUDGET = { base: 100_000, factor: 16, max: 4_000_000 };
 const NAMED_LINES_MAX = 10;
 
 // The failsafe schema converts no scalar. The library's check for unique keys takes quadratic time.
@@ -37,6 +40,10 @@ const RESOLVED = ["core", "yaml-1.1"].flatMap((schema) =>
   new Schema({ schema }).tags.flatMap(({ test }) => test ?? []),
 );
 const RESOLVED_LENGTH_MAX = 200;
+const NULL_SPELLING = /^(|~|null|Null|NULL)$/;
+/** JSON has no text for these, so they keep their spelling in every version. */
+const NOT_FINITE = /^([-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN))$/;
+const DATE = /^\d{4}-/;
 const NO_VALUE = new Literal("", "null", true);
 /** `color: #ff0000`. A comment that is meant as one has a space after the #. */
 const COMMENT_AS_VALUE = /[ \t]*#+[^\s#]/y;
@@ -48,7 +55,7 @@ const QUOTE_IT = "put the value in quotes to keep it";
 const DOUBTS = {
   comment: `the text from # on for a comment; ${QUOTE_IT}, or a space after the # of a comment`,
   anchor: `the word that begins with & for an anchor, which no alias uses; ${QUOTE_IT}, or remove the anchor`,
-  padding: "a no-break space (U+00A0) for a part of the value; remove it, or put the value in quotes",
+  padding: "a no-break space or an invisible character for a part of the value; remove it, or put the value in quotes",
 };
 
 /** For the errors whose message quotes the text, or does not say what to do. */
@@ -73,8 +80,11 @@ export function checkYamlSize(text: string): void {
 export function parseYamlValue(text: string): Value {
   checkYamlSize(text);
   try {
-    const { contents, errors } = parseDocument(text, OPTIONS);
-    return new ValueReader(text).read(contents, errors[0]);
+    const { contents, errors, warnings, directives } = parseDocument(text, OPTIONS);
+    // For a version that it does not know, the library only warns.
+    const isDeclared = directives.yaml.explicit && !warnings.some(({ message }) => message.includes("YAML version"));
+    const version = directives.yaml.version === "1.1" ? "1.1" : "1.2";
+    return new ValueReader(text, isDeclared ? version : null).read(contents, errors[0]);
   } catch (error) {
     // The stack has overflowed.
     throw error instanceof RangeError ? new LineError(TOO_DEEP) : error;
@@ -83,12 +93,15 @@ export function parseYamlValue(text: string): Value {
 
 class ValueReader {
   readonly #text: string;
+  /** Null unless the file declares it. */
+  readonly #version: YamlVersion | null;
   /** A value is null until it ends. */
   readonly #anchors = new Map<string, { value: Value | null; readonly offset: number }>();
   readonly #doubts = { comment: new Set<number>(), anchor: new Set<number>(), padding: new Set<number>() };
   #mergedEntries = 0;
 
-  constructor(text: string) {
+  constructor(text: string, version: YamlVersion | null) {
+    this.#version = version;
     this.#text = text;
   }
 
@@ -112,10 +125,14 @@ class ValueReader {
     if (isAlias(node)) return this.#anchored(node.source, offset);
     if (node.tag && !STORABLE_TAG.test(node.tag))
       throw this.#error(offset, "a YAML tag cannot be stored; put a value that begins with ! in quotes");
+    if (node.tag && !fitsTag(node, node.tag.slice(STANDARD.length))) throw this.#tagError(node.tag, offset);
     const anchor = { value: null as Value | null, offset };
     if (node.anchor) this.#anchors.set(node.anchor, anchor);
     if (isScalar(node)) {
-      if (role !== "value" && node.type === "PLAIN") this.#checkSpaces(node.source, offset);
+      if (role === "name") checkWrittenName(this.#text, { start: offset, end: node.range[1] });
+      // A value on a line of its own may be meant as a name with its value.
+      else if (node.type === "PLAIN" && (role === "item" || beginsLine(this.#text, offset)))
+        this.#checkSpaces(node.source, offset);
       if (role !== "name" && node.anchor) this.#doubts.anchor.add(offset);
       anchor.value = role === "name" ? node.source : this.#scalarOf(node);
     } else if (isMap(node)) anchor.value = this.#objectOf(node);
@@ -137,15 +154,25 @@ class ValueReader {
       const comment = source === "" ? COMMENT_AS_VALUE : COMMENT_AS_END;
       comment.lastIndex = range[1];
       if (comment.test(this.#text)) this.#doubts.comment.add(range[1]);
-      if (source.startsWith("\u00a0") || source.endsWith("\u00a0")) this.#doubts.padding.add(range[0]);
+      if (source.startsWith("\u00a0") || source.endsWith("\u00a0") || isPaddedAscii(source))
+        this.#doubts.padding.add(range[0]);
     }
-    if (tag === `${STANDARD}null`) return NULL;
-    if (tag ? tag === `${STANDARD}str` : type !== "PLAIN") return source;
-    if (source === "") return NO_VALUE;
-    if (/^(~|null|Null|NULL)$/.test(source)) return NULL;
-    // YAML 1.1 takes `1e3` for a string.
-    if (JSON_LITERAL.test(source)) return new Literal(source, source, /\de/i.test(source));
-    return isResolved(source) ? new Literal(source, jsonOfUnquoted(source), true) : source;
+    if (!tag) return type === "PLAIN" ? plainValue(source, this.#version) : source;
+    const declared = tag.slice(STANDARD.length);
+    if (declared === "null") return NULL;
+    if (declared !== "bool" && declared !== "int" && declared !== "float") return source;
+    const json =
+      declared === "float" && NOT_FINITE.test(source) ? source : jsonOfTagged(declared, source, this.#version);
+    if (json === null) throw this.#tagError(tag, range[0]);
+    return plainValue(json, null);
+  }
+
+  #tagError(tag: string, offset: number): LineError {
+    const todo = "remove the tag, or write the value as JSON does";
+    return this.#error(
+      offset,
+      `the value is not a !!${tag.slice(STANDARD.length)} that all parsers read alike; ${todo}`,
+    );
   }
 
   #objectOf(map: YAMLMap.Parsed): Entry[] {
@@ -168,24 +195,50 @@ class ValueReader {
   }
 
   #merge(entries: Map<string, Entry>, sources: Value, offset: number): void {
+    const budget = Math.min(MERGE_BUDGET.max, MERGE_BUDGET.base + MERGE_BUDGET.factor * this.#text.length);
     for (const source of sources instanceof List ? sources.items : [sources]) {
       if (!Array.isArray(source)) throw this.#error(offset, "<< needs an object, or a list of objects");
       this.#mergedEntries += 1 + source.length;
-      if (this.#mergedEntries > MERGED_ENTRIES_MAX)
-        throw this.#error(offset, `the merges copy more than ${MERGED_ENTRIES_MAX} settings`);
+      if (this.#mergedEntries > budget) throw this.#error(offset, `the merges copy more than ${budget} settings`);
       for (const entry of source) if (!entries.has(entry.name)) entries.set(entry.name, entry);
     }
   }
 
   /** Text from a web page. YAML takes such indentation as part of the name, and such a colon as no separator. */
   #checkSpaces(source: string, offset: number): void {
-    if (/(^|:)\u00a0/.test(source))
-      throw this.#error(offset, "a no-break space (U+00A0) is next to a name; replace it with an ordinary space");
+    for (const [, character = ""] of source.matchAll(/(?:^ *|:)([^\t -~])/gu)) {
+      const found = findInvisible(character);
+      if (found) throw this.#error(offset, `${found} is next to a name; remove it, or use an ordinary space`);
+    }
   }
 
   #error(offset: number, why: string): LineError {
     return new LineError(`line ${lineAt(this.#text, offset)}: ${why}`);
   }
+}
+
+function beginsLine(text: string, offset: number): boolean {
+  let before = offset - 1;
+  while (text[before] === " ") before--;
+  return text[before] === "\n";
+}
+
+function fitsTag(node: ParsedNode, type: string): boolean {
+  if (!isScalar(node)) return type === (isMap(node) ? "map" : "seq");
+  return type === "null" ? NULL_SPELLING.test(node.source) : type !== "map" && type !== "seq";
+}
+
+/** An export declares no version, so what a version decides gets a spelling that needs none. */
+function plainValue(source: string, version: YamlVersion | null): string | Literal {
+  if (source === "") return NO_VALUE;
+  if (NULL_SPELLING.test(source)) return NULL;
+  if (version !== null && !NOT_FINITE.test(source) && !(version === "1.1" && DATE.test(source))) {
+    const json = jsonOfPlain(source, version);
+    return json === null ? source : plainValue(json, null);
+  }
+  // YAML 1.1 takes `1e3` for a string.
+  if (JSON_LITERAL.test(source)) return new Literal(source, source, /\de/i.test(source));
+  return isResolved(source) ? new Literal(source, jsonOfUnquoted(source), true) : source;
 }
 
 function isResolved(source: string): boolean {

@@ -43,23 +43,39 @@ test("kv import skips exported keys with a lease, or makes them permanent, as --
   expect((await to.kv("export --no-marks")).out).toBe('{"key":"leased","value":"1"}\n{"key":"plain","value":"2"}\n');
 });
 
-test.each([
-  ["imports them if the cluster has no write rules", { policy: {}, said: "found", imported: 4 }],
-  ["skips them if the cluster has a write rule", { policy: { "rule/log/": "append" }, said: "skipped", imported: 1 }],
-])(
-  "kv import warns about reserved keys (.quorate/rule/ and the like) and %s",
-  async (_, { policy, said, imported }) => {
-    const keys = [".quorate/rule/a", ".quorate/quota/*", ".quorate/offer/a", ".quorate/other"];
-    const lines = keys.map((key) => JSON.stringify({ key, value: "1" })).join("\n");
-    expect(
-      await newCluster(LEVEL_NEWEST, policy as Record<string, string>).kv("import - -o json", lines),
-    ).toMatchObject({
+const linesOf = (...keys: string[]): string => keys.map((key) => `${JSON.stringify({ key, value: "1" })}\n`).join("");
+
+test.for([{}, { "rule/log/": "append" }] as Record<string, string>[])(
+  "kv import of rules into a cluster with the policy %j fails before any write, unless it may skip them",
+  async (policy) => {
+    const { kv, folder, listed } = newCluster(LEVEL_NEWEST, policy);
+    // The fake service sets its policy with the first write.
+    await kv("put first 1");
+    const [file, before] = [folder.in("all.jsonl"), await listed()];
+    const reserved = linesOf(".quorate/rule/a", ".quorate/quota/*", ".quorate/offer/a");
+    // The rules are not in the first piece of the file.
+    writeFileSync(file, `${linesOf("a")}${"\n".repeat(70_000)}${reserved}${linesOf(".quorate/other")}`);
+    const refused = { code: 2, err: expect.stringMatching(/^kv: cannot import 3 keys .* --allow-incomplete/) };
+    expect(await kv(`import ${file}`)).toMatchObject(refused);
+    expect(await kv("import -", reserved)).toMatchObject(refused);
+    expect(await kv(`import ${file} --leased-only --leased-ttl 60`)).toMatchObject({ code: 0, err: "" });
+    expect(await listed()).toBe(before);
+    expect(await kv(`import ${file} --allow-incomplete -o json`)).toMatchObject({
       code: 0,
-      out: expect.stringContaining(`"imported":${imported},`),
-      err: expect.stringMatching(`^kv: ${said} 3 keys .* imported rules and quotas have no effect`),
+      out: expect.stringMatching(/"imported":2,.*"incomplete":true/),
+      err: expect.stringContaining("skipped 3 keys"),
     });
   },
 );
+
+test("kv import accepts a rule that is in force already", async () => {
+  const { kv } = newCluster(LEVEL_NEWEST, { "rule/log/": "append" });
+  await kv("put first 1");
+  const { out } = await kv("export");
+  expect(out).toContain(".quorate/rule/log/");
+  expect(await kv("import -", out)).toMatchObject({ code: 0, err: "" });
+  expect(await kv("import -", linesOf(".quorate/rule/log/"))).toMatchObject({ code: 2 });
+});
 
 test("kv import can be repeated under an append rule, but changes no value there", async () => {
   const { kv } = newCluster(LEVEL_NEWEST, { "rule/log/": "append" });

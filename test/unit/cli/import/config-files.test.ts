@@ -76,7 +76,7 @@ describe.for(CONFIG_FORMATS)("a configuration in the format %s", (format) => {
 test.for<[ConfigFormat, string, object]>([
   ["json", '{"db":{"id":12345678901234567890,"tls":true}}', { "db/id": "12345678901234567890", "db/tls": "true" }],
   ["yaml", "a: &a {x: 1, y: 2}\nb:\n  y: 3\n  <<: *a", { "a/x": "1", "a/y": "2", "b/x": "1", "b/y": "3" }],
-  ["yaml", "%YAML 1.1\n---\nno: 010\n1.0: !!float 1.50", { no: "010", "1.0": "1.50" }],
+  ["yaml", "%YAML 1.1\n---\nno: 010\n1.0: !!float 1.50", { no: "8", "1.0": "1.50" }],
   ["yaml", "# nothing", {}],
   [
     "json",
@@ -90,11 +90,11 @@ test.for<[ConfigFormat, string, object]>([
   ],
   ["yaml", "a: &a {x: 1}\nb: [{<<: [*a, {x: 2, y: 2}]}]", { "a/x": "1", b: '[{"x":1,"y":2}]' }],
   ["yaml", "&k a: &v 1\nz: *v\nb: &v 2\nc: *v\nd: *k\n'<<': e", { a: "1", z: "1", b: "2", c: "2", d: "a", "<<": "e" }],
-  ["yaml", '"\u00a0a": b:\u00a0c', { "\u00a0a": "b:\u00a0c" }],
+  ["yaml", '"\\u00a0a": b:\u00a0c', { "\u00a0a": "b:\u00a0c" }],
   [
     "env",
-    'A=$B/c=d\nB="x\\ny#"\nC=C:\\new\nD= # note\nE=it\'s\nF=""',
-    { A: "$B/c=d", B: "x\ny#", C: "C:\\new", D: "", E: "it's", F: "" },
+    'A=5$/c=d\nB="x\\ny#"\nC=C:\\new\nD= # note\nE=it\'s\nF=""',
+    { A: "5$/c=d", B: "x\ny#", C: "C:\\new", D: "", E: "it's", F: "" },
   ],
 ])("the %s file %j has the settings %j", ([format, file, settings]) => {
   expect(parse(format, file)).toEqual(settings);
