@@ -1,28 +1,27 @@
 /** `kv import` and `kv export`: copy all records into and out of the cluster. */
 
 import { Command, Option } from "commander";
+import { entriesWithLeases, newestRevision } from "../../admin/reads/entries-with-leases.ts";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { hasCode } from "../../protocol/base/errors.ts";
-import { entriesWithLeases, newestRevision } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { ConfigExport } from "../import/config-export.ts";
 import { CONFIG_FORMATS, type ConfigFormat, formatOfFile, PLAIN_KEYS_OPTION } from "../import/config-formats.ts";
-import { LeaseGuard } from "../import/config-leases.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
-import type { Source } from "../import/sources.ts";
 import { parseTtl } from "../input/durations.ts";
 import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
 import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
+import { isStdin } from "../input/piped-files.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
@@ -215,7 +214,15 @@ async function fileCopy(
     );
   // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
-  const source = await openInput(file, options, { globals, io });
+  if (options.format) return await configCopy(file, { ...options, format: options.format }, io);
+  if (options.prefix !== undefined)
+    throw usageError("--prefix needs --from-etcd, or --format json, yaml or env for a configuration file");
+  const { openSource } = await import("../import/sources.ts");
+  const source = await openSource(io, globals, file, {
+    formerView: options.formerView,
+    check: { ...options, ...leaseHandling(options) },
+    refusesLeased: leasedKeys === undefined && leasedKeysOf(options) === "skip",
+  });
   return async (kv, arrival) => {
     const { expectRevision: onEtcdRevision, deletesHistory, note, omit } = arrival;
     const target: ImportTarget = {
@@ -232,59 +239,32 @@ async function fileCopy(
           }),
       outcome: (...request) => kv.outcome(...request),
     };
-    const mayHaveValue = (key: Uint8Array): Promise<boolean> =>
-      kv.get(key).then(
-        (entry) => entry !== null && entry.value.length > 0,
-        (error: unknown) => hasCode(error, "NOT_PERMITTED") || Promise.reject(error),
-      );
-    const writesLeased = (options.ttl ?? options.keepTtl) !== undefined;
-    const guard = options.format && new LeaseGuard(kv, { writesLeased });
-    const count = await source(
-      {
-        deletesHistory,
-        mayHaveValue,
-        onEtcdRevision,
-        note,
-        omit,
-        allowEmptyValues: options.allowEmptyValues,
-        ...leaseHandling(options),
-        checkSettings: guard?.check,
-        storeTypes: async (...file) => (await import("../import/config-types.ts")).mergeTypes(kv, ...file),
-      },
-      (groups) =>
-        importRecords(
-          guard?.guarded(target) ?? target,
-          arrival.withoutLeases(groups),
-          progressOn(io, { label: "imported", unit: "records" }),
-        ),
+    const events = { deletesHistory, onEtcdRevision, note, omit, allowEmptyValues: options.allowEmptyValues };
+    return await source({ ...events, ...leaseHandling(options) }, (groups) =>
+      importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
-    if (!guard) return count;
-    await guard.confirm();
-    const { leftAlone } = guard;
-    if (leftAlone.count > 0) note(`skipped ${leftAlone} of locks, or with a lease and the same value`);
-    return { ...count, leftOut: leftAlone.count };
   };
 }
 
 /** @throws CommandExit (usage) */
-async function openInput(
+async function configCopy(
   file: string,
-  options: ImportOptions,
-  { globals, io }: { globals: Globals; io: Io },
-): Promise<Source> {
-  const { format, prefix, formerView } = options;
-  if (format === undefined) {
-    if (prefix !== undefined)
-      throw usageError("--prefix needs --from-etcd, or --format json, yaml or env for a configuration file");
-    const { openSource } = await import("../import/sources.ts");
-    return await openSource(io, globals, file, {
-      formerView,
-      check: { ...options, ...leaseHandling(options) },
-      refusesLeased: options.leasedKeys === undefined && leasedKeysOf(options) === "skip",
-    });
-  }
-  const { openConfig } = await import("../import/config-files.ts");
-  return await openConfig(io, file, { format, prefix: utf8(prefix ?? ""), plainKeys: options.plainKeys });
+  options: ImportOptions & { readonly format: ConfigFormat },
+  io: Io,
+): Promise<Copy> {
+  const { configSource } = await import("../restore/configuration.ts");
+  const { mergeConfig } = await import("../restore/merging.ts");
+  const prefix = utf8(options.prefix ?? "");
+  const read = (): ReturnType<typeof configSource> => configSource(io, file, { ...options, prefix });
+  const early = isStdin(file) ? null : await read();
+  return async (kv, arrival) => {
+    const source = early ?? (await read());
+    if (source.values.size > 0) return await mergeConfig(kv, source, { io, prefix, expiry: expiryOf(options) });
+    if (!options.allowIncomplete)
+      throw usageError("the input has no settings; to accept that, add --allow-incomplete; nothing was changed");
+    arrival.omit("the input has no settings");
+    return { imported: 0, repeated: 0 };
+  };
 }
 
 /** @throws CommandExit (usage) */
@@ -388,8 +368,8 @@ export function exportCommand(io: Io): Command {
         const records = entriesWithLeases(kv, { ...range, ...reading });
         if (format) {
           const { writeConfig } = await import("../import/config-export.ts");
-          const { readTypesAbove } = await import("../import/config-types.ts");
-          const above = format === "env" ? null : await readTypesAbove(kv, prefix, reading);
+          const { readAncestors, typesAbove } = await import("../../apps/restore/index.ts");
+          const above = format === "env" ? null : typesAbove(await readAncestors(kv, prefix, reading), prefix);
           await writeConfig(io, records, { ...options, format, prefix, above, cluster: kv.view.cluster });
         } else if (options.marks) await writeLines(io, markedLines(records, prefix), (line) => line);
         else await writeLines(io, records, recordLine);

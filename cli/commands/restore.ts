@@ -5,6 +5,7 @@
 
 import { Command, Option } from "commander";
 import type { JointChange } from "../../admin/route/joint-steps.ts";
+import type { Source } from "../../apps/restore/index.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { CONFIG_FORMATS, formatOfFile, PLAIN_KEYS_OPTION } from "../import/config-formats.ts";
@@ -16,7 +17,6 @@ import { argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
-import type { Earlier } from "../restore/earlier.ts";
 import type { RestoreOptions } from "../restore/restoring.ts";
 import { EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -125,10 +125,10 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
       const explain = (error: unknown): never => {
         throw withLoadingCommands(error, { io, command, file });
       };
-      const read = async (file: string): Promise<Earlier> => {
+      const read = async (file: string): Promise<Source> => {
         if (!options.format) return await earlierFile(io, globals, { ...options, file, prefix }).catch(explain);
-        const { earlierConfig } = await import("../restore/configuration.ts");
-        return await earlierConfig(io, file, { format: options.format, prefix, plainKeys: options.plainKeys });
+        const { configSource } = await import("../restore/configuration.ts");
+        return await configSource(io, file, { format: options.format, prefix, plainKeys: options.plainKeys });
       };
       const saved = file === undefined ? null : await read(file);
       await withKv(globals, io, async (kv) => {
@@ -149,7 +149,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
           await warnOfRivals({ ...invocationOf(io, command), options }, prefix, change);
           if (change) await submitJoint(io, command, change, { reuses: true });
         };
-        const changes = await restore(kv, { io, format, prefix, earlier, options, propose });
+        const changes = await restore(kv, { io, format, prefix, source: earlier, options, propose });
         if (options.exitCode && changes > 0) end(EXIT.NOT_FOUND);
       });
     });

@@ -5,9 +5,15 @@
  * - Importing an export under the same prefix gives the same settings, unless it is written without quotes.
  */
 
+import { isLockKey } from "../../apps/restore/index.ts";
 import { type Digest, textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { hasCode } from "../../protocol/base/errors.ts";
-import { DeployedSettings, type Setting, type TypesAbove } from "../../protocol/config/deployed-settings.ts";
+import {
+  DeployedSettings,
+  isTypesName,
+  type Setting,
+  type TypesAbove,
+} from "../../protocol/config/deployed-settings.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { asciiJson, type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -17,7 +23,6 @@ import { formatEnvLine } from "./config-env.ts";
 import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, TOO_LARGE } from "./config-formats.ts";
 import { writeJson, writeYaml } from "./config-writers.ts";
 import { checkEnv, type EnvOptions } from "./env-hazards.ts";
-import { isLockKey } from "./lock-keys.ts";
 import { checkYamlSize } from "./yaml-values.ts";
 
 export interface ConfigExport extends ConfigOptions, EnvOptions {
@@ -26,7 +31,7 @@ export interface ConfigExport extends ConfigOptions, EnvOptions {
   readonly leasedKeys?: "skip" | "permanent" | undefined;
   /** The types of a file that was deployed above the prefix. */
   readonly above?: TypesAbove | null;
-  /** Has no effect on `env`. */
+  /** Also nest the keys that have no types. Has no effect on `env`. */
   readonly nested?: boolean | undefined;
 }
 
@@ -53,12 +58,15 @@ export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, opti
         leased.add(record.key);
         continue;
       }
-      bytes += record.key.length - prefix.length + record.value.length;
+      const setting = decodeSetting(record, prefix);
+      // Keys of types are not exported, but may take several times the space of short settings.
+      bytes += (record.key.length - prefix.length + record.value.length) / (isTypesName(setting[0]) ? 16 : 1);
       if (bytes > CONFIG_BYTES_MAX) throw new LineError(TOO_LARGE);
-      settings.push(decodeSetting(record, prefix));
+      settings.push(setting);
     }
     if (leased.count > 0 && leasedKeys === undefined)
       writeErr(io, `kv: skipped ${leased} with a lease or TTL; --leased-keys permanent exports such keys too\n`);
+    requireSeparator(settings, prefix);
     const deployed = new DeployedSettings(settings, options.above);
     if ((options.nested ? deployed.nest().size : deployed.settings.length) === 0) {
       const where = prefix.length === 0 ? "in the cluster" : `under ${printable(prefix)}; check --prefix`;
@@ -73,6 +81,12 @@ export async function writeConfig(io: Io, records: AsyncIterable<KeyValue>, opti
     if (!(error instanceof LineError || hasCode(error, "DECODE_FAILED"))) throw error;
     throw usageError(`${error.message} (nothing was exported)`);
   }
+}
+
+/** `app` for `app/` would give names that begin with a slash, mixed with those of `app2/`. */
+function requireSeparator(settings: readonly Setting[], prefix: Uint8Array): void {
+  if (/[\p{L}\p{N}]$/u.test(textOf(prefix) ?? "") && settings.some(([name]) => name.startsWith("/")))
+    throw new LineError(`--prefix ends before the slash of its keys; write ${printable(prefix)}/`);
 }
 
 function decodeSetting({ key, value }: KeyValue, prefix: Uint8Array): Setting {

@@ -1,26 +1,22 @@
 /** Reads the file of `kv import --format` and `kv restore --format`, and checks all settings before any is written. */
 
 import { Readable } from "node:stream";
-import { concat, latin1, textOf } from "../../protocol/base/bytes.ts";
-import { exceptionsText, type Setting, TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
+import type { FileTypes } from "../../apps/restore/index.ts";
+import { concat, textOf } from "../../protocol/base/bytes.ts";
+import type { Setting } from "../../protocol/config/deployed-settings.ts";
 import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { checkedRecord, type KeyValue, LineError, part } from "../input/jsonl.ts";
 import { isStdin } from "../input/piped-files.ts";
-import { usageError } from "../terminal/exit.ts";
 import { type Io, readAll } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { parseEnvSettings } from "./config-env.ts";
 import { CONFIG_BYTES_MAX, type ConfigFormat, type ConfigOptions, guessFormat, TOO_LARGE } from "./config-formats.ts";
-import { type FileTypes, parseJsonValue, settingsOf } from "./config-object.ts";
+import { parseJsonValue, settingsOf } from "./config-object.ts";
 import { checkNamesSize, type Value } from "./config-values.ts";
 import { openFile, peeked } from "./files.ts";
 import { checkJsonNames, withoutInnerMarks } from "./invisible-characters.ts";
-import type { RecordGroup } from "./records.ts";
-import type { Source } from "./sources.ts";
 import { parseYamlValue } from "./yaml-values.ts";
-
-const GROUP_RECORDS = 1_000;
 
 export interface Config {
   /** Values by name. They are encoded only when they are used, because records take five times the memory. */
@@ -45,47 +41,6 @@ const PARSERS: Record<ConfigFormat, (text: string) => Value> = {
   env: (text) => Array.from(parseEnvSettings(text), ([name, value]) => ({ name, value })),
 };
 
-/** Like `openSource`, it leaves stdin unread until the source is called. @throws CommandExit (usage) */
-export async function openConfig(io: Io, file: string, options: ConfigOptions): Promise<Source> {
-  const refuse = (error: unknown): never => {
-    throw error instanceof LineError ? usageError(`${error.message} (nothing was imported)`) : error;
-  };
-  const early = isStdin(file) ? null : await readConfig(io, file, options).catch(refuse);
-  return async ({ note, omit, mayHaveValue, checkSettings, storeTypes }, use) => {
-    const { settings, types, notes, openKey } = early ?? (await readConfig(io, file, options).catch(refuse));
-    try {
-      if (settings.size === 0) omit("the input has no settings");
-    } catch (error) {
-      refuse(error);
-    }
-    if (openKey && (await mayHaveValue?.(openKey))) refuse(new LineError(emptiedText(openKey)));
-    const leftOut = await checkSettings?.(groupsOf(settings, options.prefix)).catch(refuse);
-    for (const text of notes) note(text);
-    if (!options.plainKeys) await storeTypes?.(options.prefix, types);
-    return await use(groupsOf(settings, options.prefix, leftOut));
-  };
-}
-
-export function emptiedText(openKey: Uint8Array): string {
-  return `the last line may be cut short, and would empty ${printable(openKey)}; if you mean that, end it with a newline`;
-}
-
-async function* groupsOf(
-  settings: Config["settings"],
-  prefix: Uint8Array,
-  leftOut?: ReadonlySet<string>,
-): AsyncGenerator<RecordGroup> {
-  let records: KeyValue[] = [];
-  let count = 0;
-  for (const setting of settings) {
-    const record = encodeSetting(setting, prefix);
-    if (!leftOut?.has(latin1(record.key))) records.push(record);
-    if (++count % GROUP_RECORDS !== 0 && count < settings.size) continue;
-    yield { records, share: count / settings.size };
-    records = [];
-  }
-}
-
 /** @throws LineError, CommandExit (usage) */
 export async function readConfig(io: Io, file: string, options: ConfigOptions): Promise<Config> {
   const { stream, bytesTotal } = await peeked(isStdin(file) ? { stream: io.stdin, bytesTotal: null } : openFile(file));
@@ -106,7 +61,7 @@ export function parseConfig(bytes: Uint8Array, { format, prefix, plainKeys }: Co
     );
   const settings = new Map<string, string>();
   const notes: string[] = [];
-  const types: FileTypes = { exceptions: new Map(), names: new Map(), isNeeded: false };
+  const types: FileTypes = { exceptions: new Map(), settings: new Set(), sections: new Set(), isNeeded: false };
   let expanded = 0;
   let emptyLast: Uint8Array | null = null;
   const root = PARSERS[format](text);
@@ -124,7 +79,6 @@ export function parseConfig(bytes: Uint8Array, { format, prefix, plainKeys }: Co
   }
   if (settings.has("header/revision") && settings.has("kvs") && /"kvs"\s*:\s*\[\s*\{\s*"key"/.test(text))
     throw new LineError("the file is the output of etcdctl; use it without --format");
-  if (types.isNeeded) encodeSetting([TYPES_NAME, exceptionsText(types.exceptions)], prefix);
   // JSON that is cut short does not parse.
   const isFinished = format === "json" || text.endsWith("\n");
   const lastLine = text.slice(text.lastIndexOf("\n") + 1).trimEnd();

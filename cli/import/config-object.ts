@@ -3,17 +3,12 @@
  * Lists, null and empty objects become JSON text. Other scalars stay as written, such as `1.10`, `007` and `no`.
  */
 import { visit } from "jsonc-parser";
+import type { FileTypes } from "../../apps/restore/index.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
-import {
-  DEPTH_MAX,
-  type Exceptions,
-  isTypesName,
-  looksTyped,
-  type Setting,
-} from "../../protocol/config/deployed-settings.ts";
+import { DEPTH_MAX, isTypesName, looksTyped, type Setting } from "../../protocol/config/deployed-settings.ts";
 import { jsonFaults, lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
-import { UNTYPED } from "./config-formats.ts";
+import { CONFIG_BYTES_MAX, TOO_LARGE, UNTYPED } from "./config-formats.ts";
 import { type Entry, jsonText, List, Literal, NULL, TOO_DEEP, type Value } from "./config-values.ts";
 
 /** `JSON.parse` would round numbers, and reorder names. @throws LineError */
@@ -51,26 +46,22 @@ export function parseJsonValue(text: string): Value {
   return root.items[0] ?? NULL;
 }
 
-export interface FileTypes {
-  readonly exceptions: Exceptions;
-  /** The last level of each setting and object, by its full name. */
-  readonly names: Map<string, string>;
-  /** Whether the text of the keys alone would mean something else. */
-  isNeeded: boolean;
-}
-
 /** Fills `types` as it goes. @throws LineError */
 export function* settingsOf(root: Value, types: FileTypes | null): Generator<Setting> {
   // The file has only comments or document markers.
   if ((root instanceof Literal ? root.text : root) === "") return;
   if (!Array.isArray(root)) throw new LineError("the file is not an object of names and values");
+  let sectionsLength = 0;
 
   function* flatten(entries: readonly Entry[], path: string, depth: number): Generator<Setting> {
     if (depth > DEPTH_MAX) throw new LineError(TOO_DEEP);
     for (const entry of entries) {
       const [name, { value }] = [path + entry.name, entry];
       if (Array.isArray(value) && value.length > 0) {
-        if (types) note(types, name, { ...entry, value: [] }, depth === 0);
+        // Each section costs a key, and aliases can make millions of them.
+        sectionsLength += name.length;
+        if (sectionsLength > CONFIG_BYTES_MAX) throw new LineError(`with the full names of its sections, ${TOO_LARGE}`);
+        if (types) note(types, name, { ...entry, value: [] }, true);
         yield* flatten(value, `${name}/`, depth + 1);
         continue;
       }
@@ -90,8 +81,9 @@ export function* settingsOf(root: Value, types: FileTypes | null): Generator<Set
 function note(types: FileTypes, name: string, entry: Entry, isSection = false): void {
   const shown = (): string => quoted(name.slice(0, 100));
   if (isTypesName(name)) throw new LineError(`the name ${shown()} is reserved for the types of settings; rename it`);
-  if (types.names.has(name)) throw new LineError(`${shown()} appears twice; remove one, or ${UNTYPED}`);
-  types.names.set(name, entry.name);
+  if (types.settings.has(name) || types.sections.has(name))
+    throw new LineError(`${shown()} appears twice; remove one, or ${UNTYPED}`);
+  (isSection ? types.sections : types.settings).add(name);
   const [unquoted, strings] = [new Set<string>(), new Set<string>()];
   const collect = (value: Value): void => {
     if (typeof value === "string") strings.add(value);
@@ -109,13 +101,12 @@ function note(types: FileTypes, name: string, entry: Entry, isSection = false): 
     throw new LineError(`in ${shown()}, ${why}; put it in quotes, write true or false, or ${UNTYPED}`);
   }
   const exception = {
-    ...(isSection ? { section: true as const } : {}),
-    ...(typeof entry.value === "string" && looksTyped(entry.value) ? { string: true as const } : {}),
+    ...(typeof entry.value === "string" ? { string: true as const } : {}),
     ...(entry.name === "" || entry.name.includes("/") ? { name: entry.name } : {}),
     ...(unquoted.size > 0 ? { unquoted: [...unquoted].sort() } : {}),
   };
   if (Object.keys(exception).length > 0) types.exceptions.set(name, exception);
-  types.isNeeded ||= "name" in exception || "unquoted" in exception;
+  types.isNeeded ||= isSection || "name" in exception || "unquoted" in exception;
 }
 
 function storedText(name: string, value: Value, depth: number): string {

@@ -66,9 +66,9 @@ function rootOf(deployed: DeployedSettings, nested: boolean): Entry[] {
             : content;
     return { name: own, value, unquoted: deployed.exceptionOf(name).unquoted ?? [] };
   };
-  return nested
-    ? Array.from(deployed.nest(), ([own, level]) => entryOf(own, level, 1))
-    : deployed.settings.map(([name, content]) => entryOf(name, { name, content }, 1));
+  // Beside a deployed file, a flat name would change the object's shape with the next deploy.
+  const isFlat = nested || deployed.hasTypes("") ? undefined : (name: string) => !deployed.hasTypes(name);
+  return Array.from(deployed.nest(isFlat), ([own, level]) => entryOf(own, level, 1));
 }
 
 function typedValue(text: string, json: string): Value {

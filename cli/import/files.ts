@@ -27,7 +27,6 @@ import {
 import { CONSUL_LOCK } from "../input/leased-keys.ts";
 import { usageError } from "../terminal/exit.ts";
 import { adviseFormat, guessFormat } from "./config-formats.ts";
-import type { FileTypes } from "./config-object.ts";
 import { Extent } from "./extent.ts";
 import type { RecordGroup } from "./records.ts";
 
@@ -54,12 +53,6 @@ export interface FileEvents {
   readonly onProven?: () => void;
   /** Whether importing a record now would delete the cluster's history. @throws CommandExit without consent to that */
   readonly deletesHistory?: () => Promise<boolean>;
-  /** False if the cluster is known to have no value for the key, or an empty one. */
-  readonly mayHaveValue?: (key: Uint8Array) => Promise<boolean>;
-  /** Gets all settings of a configuration before the first write, and returns the keys to leave out, as latin1. */
-  readonly checkSettings?: ((groups: AsyncIterable<RecordGroup>) => Promise<ReadonlySet<string>>) | undefined;
-  /** Called after that check. */
-  readonly storeTypes?: (prefix: Uint8Array, types: FileTypes) => Promise<void>;
 }
 
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;

@@ -7,10 +7,10 @@
  */
 
 import { createHash, type Hash } from "node:crypto";
+import { entriesWithLeases } from "../../admin/reads/entries-with-leases.ts";
 import type { Bounds, EtcdClient, EtcdEntry } from "../../apps/etcd/index.ts";
 import { bytesOf, fromHex, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { leasesNamedBy } from "../../protocol/store/lock-queue.ts";
-import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { checkedRecord, type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";

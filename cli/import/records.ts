@@ -6,6 +6,8 @@
  *   the cluster cannot tell, the import fails.
  * - If a record is invalid, all records before it are imported, and none after it.
  */
+
+import { awaitsHistory } from "../../admin/history-wait.ts";
 import { UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { PutOptions } from "../../client/base/kv-types.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
@@ -19,7 +21,6 @@ import type { Progress } from "../terminal/progress.ts";
 export const RECORDS_IN_FLIGHT_MAX = 2_000;
 export const BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024;
 const ATTEMPTS_MAX = 4;
-const HISTORY_PAUSE_MS = 5_000;
 
 export interface ImportTarget extends Pick<BytesKv, "outcome"> {
   put(key: Uint8Array, value: Uint8Array, options?: PutOptions): Promise<unknown>;
@@ -176,17 +177,6 @@ class PutWindow {
   }
 }
 
-/**
- * Pauses and returns true after HISTORY_FULL. It clears within minutes, and a restarted command would only fill the
- * history again.
- */
-export async function awaitsHistory(error: unknown, onWait?: (why: string) => void): Promise<boolean> {
-  if (!(error instanceof QuorateError) || error.code !== "HISTORY_FULL") return false;
-  onWait?.(error.message);
-  await new Promise((resolve) => setTimeout(resolve, HISTORY_PAUSE_MS));
-  return true;
-}
-
 const REPEATABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   "UNKNOWN_OUTCOME",
   "TIMEOUT",
@@ -197,6 +187,6 @@ const REPEATABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   "SESSION_EXPIRED",
 ]);
 
-function mayRepeat(error: unknown): boolean {
+export function mayRepeat(error: unknown): boolean {
   return error instanceof QuorateError && REPEATABLE.has(error.code);
 }

@@ -21,3 +21,9 @@ export class NamedKeys {
     return `${counted(this.count, this.#noun)} (${names})`;
   }
 }
+
+export function namedKeys(keys: Iterable<Uint8Array>, noun?: string): string {
+  const named = new NamedKeys(noun);
+  for (const key of keys) named.add(key);
+  return `${named}`;
+}

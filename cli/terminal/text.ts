@@ -1,23 +1,9 @@
 /** Bytes, sizes and tables as text that is safe for a terminal. */
 import { hex, textOf } from "../../protocol/base/bytes.ts";
+import { escaped, hexByte, NAMED } from "../../protocol/base/printable.ts";
 
 export { counted, formatBytes, timeText } from "../../client/base/text.ts";
-
-/** Escapes bytes into one terminal-safe line; distinct inputs stay distinct. Bytes that are not UTF-8 become `\xNN`. */
-export function printable(bytes: Uint8Array): string {
-  const text = textOf(bytes);
-  if (text !== null) return printableText(text);
-  let shown = "";
-  for (const byte of bytes) shown += byte < 0x80 ? printableText(String.fromCharCode(byte)) : `\\x${hexByte(byte)}`;
-  return shown;
-}
-
-const NAMED: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t", "\\": "\\\\" };
-
-/** Escapes the backslash, control characters, line separators and direction marks. */
-export function printableText(text: string): string {
-  return text.replace(/[\\\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, escaped);
-}
+export { escaped, printable, printableText } from "../../protocol/base/printable.ts";
 
 /** Like `printableText`, but keeps line ends, tabs and backslashes, so JSON stays valid. */
 export function terminalText(text: string): string {
@@ -58,15 +44,6 @@ const BLANKS =
 /** Escapes anything that could look like the gap between two columns. */
 export function withoutGaps(text: string): string {
   return text.replace(BLANKS, (blanks) => blanks.replace(/./gsu, escaped));
-}
-
-export function escaped(character: string): string {
-  const code = character.codePointAt(0) ?? 0;
-  return NAMED[character] ?? (code < 0x80 ? `\\x${hexByte(code)}` : `\\u{${code.toString(16)}}`);
-}
-
-function hexByte(byte: number): string {
-  return byte.toString(16).padStart(2, "0");
 }
 
 /** Null unless the text is padded base64 (RFC 4648). */

@@ -1,6 +1,7 @@
 /** Turns the keys of a deployed configuration file back into its object. */
 import { DeployedSettings, type Level } from "../../protocol/config/deployed-settings.ts";
 import { Signature } from "../base/entrance.ts";
+import { parseJson } from "../base/json-numbers.ts";
 import { objectWith } from "../base/kinds.ts";
 
 const DEPLOYED_OBJECT = new Signature("deployedObject", {
@@ -9,7 +10,7 @@ const DEPLOYED_OBJECT = new Signature("deployedObject", {
 
 /**
  * Returns the object of a file that was deployed with `kv restore` or `kv import`, with its types and nested names.
- * Pass all entries of the file's prefix, from a namespace with the default codec.
+ * Pass all entries of the prefix or of one section, from a namespace with the default codec. Large integers are bigints.
  * @throws QuorateError DECODE_FAILED if the keys do not form an object, such as `db` together with `db/port`
  * @example
  * ```ts
@@ -26,7 +27,7 @@ export function deployedObject(
     Object.fromEntries(
       Array.from(levels, ([own, { name, content }]) => [
         own,
-        typeof content === "string" ? JSON.parse(deployed.jsonOf(name, content)) : objectOf(content),
+        typeof content === "string" ? parseJson(deployed.jsonOf(name, content)) : objectOf(content),
       ]),
     );
   return objectOf(deployed.nest());

@@ -1,8 +1,8 @@
 /**
  * The meaning of the keys of a deployed configuration file (docs/guides/configuration.md, "How types are kept").
  *
- * Each value is plain text. Below a prefix that has the key `TYPES_NAME`, text that JSON reads as a boolean, a number,
- * null, a list or an empty object has that type. The key lists only the exceptions, so most deploys do not change it.
+ * Each value is plain text. In a folder that has the key `TYPES_NAME`, text that JSON reads as a boolean, a number,
+ * null, a list or an empty object has that type, unless that key lists the setting as text.
  */
 import * as z from "zod/mini";
 import { QuorateError } from "../base/errors.ts";
@@ -16,9 +16,9 @@ export const DEPTH_MAX = 100;
 export type Setting = readonly [name: string, value: string];
 
 const exceptionSchema = z.strictObject({
-  /** An object at the top of the file. Other folders under the prefix are not the file's, and have no types. */
+  /** The key also types all folders in this object. Only 0.9.0 wrote this; now each folder has its own key. */
   section: z.optional(z.literal(true)),
-  /** The text only looks like another type. */
+  /** The setting is text, whatever its value looks like. */
   string: z.optional(z.literal(true)),
   /** The last level of the name, if that is empty or contains a slash. */
   name: z.optional(z.string()),
@@ -130,20 +130,21 @@ export class DeployedSettings {
     return looksTyped(text) ? text : unquoted?.includes(text) ? jsonOfUnquoted(text) : JSON.stringify(text);
   }
 
-  /** @throws QuorateError DECODE_FAILED */
-  nest(): Map<string, Level> {
+  /** A name for which `isFlat` holds is one level. @throws QuorateError DECODE_FAILED */
+  nest(isFlat?: (name: string) => boolean): Map<string, Level> {
     const root = new Map<string, Level>();
     for (const [name, text] of this.settings) {
-      if (text === "" && name.endsWith("/") && this.exceptionOf(name).name === undefined) continue;
+      const flat = isFlat?.(name) ? [[name, name] as const] : null;
+      if (!flat && text === "" && name.endsWith("/") && this.exceptionOf(name).name === undefined) continue;
       let object = root;
-      for (const [own, full] of this.#pathOf(name)) {
+      for (const [own, full] of flat ?? this.#pathOf(name)) {
         const level: Level = object.get(own) ?? { name: full, content: full === name ? text : new Map() };
         object.set(own, level);
         if (full === name && typeof level.content === "string") break;
         if (full === name || typeof level.content === "string") {
           const held = full === name ? "other settings" : quoted(name);
           const why = `${quoted(full)} cannot be both a value and the object that holds ${held}`;
-          throw new QuorateError("DECODE_FAILED", `${why}; rename one of the keys, or export them without --nested`);
+          throw new QuorateError("DECODE_FAILED", `${why}; delete or rename one of the keys`);
         }
         object = level.content;
       }
@@ -155,7 +156,7 @@ export class DeployedSettings {
     const path: (readonly [string, string])[] = [];
     for (let end = name.length; end >= 0;) {
       if (path.length > DEPTH_MAX) {
-        const message = `${quoted(name)} has more than ${DEPTH_MAX} levels; export it without --nested`;
+        const message = `${quoted(name)} has more than ${DEPTH_MAX} levels; delete or rename it`;
         throw new QuorateError("DECODE_FAILED", message);
       }
       const full = name.slice(0, end);

@@ -86,8 +86,9 @@ const allowed: Record<string, readonly string[]> = {
   "apps/console": ["protocol", "platform", "client", "admin", "server/network/admin/admin-access.ts", "apps/console"],
   "apps/etcd": ["protocol", "platform", "client", "admin", "apps/etcd"],
   "apps/mirror": ["protocol", "platform", "client", "apps/mirror"],
+  "apps/restore": ["protocol", "platform", "client", "admin", "apps/restore"],
   cli: [
-    ...["audit", "backup", "console", "etcd", "mirror"].map((app) => `apps/${app}/index.ts`),
+    ...["audit", "backup", "console", "etcd", "mirror", "restore"].map((app) => `apps/${app}/index.ts`),
     "protocol",
     "platform",
     "client",

@@ -166,7 +166,7 @@ test("aliases cannot expand a configuration beyond its limit", () => {
 
 test("an import writes no setting if the last is invalid", async () => {
   const { kv, listed } = newCluster();
-  const err = expect.stringMatching(/maximum is 4096 \(nothing was imported/);
+  const err = expect.stringMatching(/maximum is 4096; nothing was changed/);
   expect(await kv("import - --format env --prefix p/", `A=1\n${"B".repeat(4_095)}=2`)).toMatchObject({ code: 2, err });
   expect(await listed()).toBe("");
 });
@@ -187,7 +187,7 @@ test("an export writes nothing if a key does not fit, and leaves out one that ex
   await kv("import -", '{"key":"z","valueBase64":"/w=="}\n{"key":"a/c","value":"2"}');
   for (const [flags, why] of [
     ["json", "not UTF-8"],
-    ["env --prefix a --leased-keys skip", "not a valid name"],
+    ["env --prefix a --leased-keys skip", "write a/"],
     ["yaml --prefix a/c", "no name"],
   ] as const)
     expect(await kv(`export --format ${flags}`)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(why) });

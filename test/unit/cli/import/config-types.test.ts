@@ -4,16 +4,28 @@ import { writeFileSync } from "node:fs";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parse as parseYaml } from "yaml";
+import { FolderTypes } from "../../../../apps/restore/folder-types.ts";
 import { parseConfig } from "../../../../cli/import/config-files.ts";
 import { writeJson, writeYaml } from "../../../../cli/import/config-writers.ts";
 import { deployedObject } from "../../../../client/index.ts";
-import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
-import { DeployedSettings, exceptionsText, TYPES_NAME } from "../../../../protocol/config/deployed-settings.ts";
+import { bytesOf, EMPTY, textOf, utf8 } from "../../../../protocol/base/bytes.ts";
+import { DeployedSettings } from "../../../../protocol/config/deployed-settings.ts";
 import { newCluster } from "../commands/fake-cluster.ts";
 
 function stored(format: "json" | "yaml", file: string): [string, string][] {
   const { settings, types } = parseConfig(utf8(file), { format, prefix: EMPTY });
-  return types.isNeeded ? [...settings, [TYPES_NAME, exceptionsText(types.exceptions)]] : [...settings];
+  const present = { keys: [], ranges: [], ancestors: [], isLockName: () => false };
+  const folders = new FolderTypes(types, present, {
+    prefix: EMPTY,
+    writer: "client",
+    keepsNew: false,
+    allowsSteps: false,
+  });
+  const decoded = Array.from(
+    folders.values(),
+    ([key, value]) => [textOf(bytesOf(key)), textOf(value)] as [string, string],
+  );
+  return [...settings, ...(folders.areNeeded ? decoded : [])];
 }
 
 test("any object comes back from JSON, from each version of YAML, and in the SDK", async () => {
@@ -79,7 +91,9 @@ test("a setting is plain text, and its type shows in exports of any prefix", asy
   expect(await exported("shop/app/")).toEqual({ db });
   expect(await exported("shop/app/db/")).toEqual(db);
   expect(await exported("shop/")).toEqual({ app: { db } });
-  expect(await exported("shop/app/", "")).toMatchObject({ "db/port": 80, "db/id": "12" });
+  expect(await exported("shop/app/", "")).toEqual({ db });
+  await kv("put shop/other/x 1");
+  expect(await exported("shop/", "")).toEqual({ app: { db }, "other/x": "1" });
   expect((await kv("export --format env --prefix shop/app/db/")).out).toBe("id=12\npin=007\nport=80\ntls=false\n");
 });
 
@@ -89,9 +103,9 @@ test.for(["import", "restore --keep-new --yes"])("%s keeps the types of the sett
   await kv(`${verb} - --format yaml --prefix app/`, "b: 2\n");
   await kv(`${verb} - --format env --prefix app/`, "d=4\n");
   await kv(`${verb} - --format env --prefix app/inner/`, "e=5\n");
-  const refused = { code: 2, err: expect.stringContaining("app/inner/ has a file of its own") };
-  expect(await kv(`${verb} - --format yaml --prefix app/`, "inner: {e: 6}\n")).toMatchObject(refused);
   expect(await exported("app/")).toEqual({ a: "1", b: 2, c: 3, d: "4", inner: { e: "5" } });
+  await kv(`${verb} - --format yaml --prefix app/`, "inner: {f: 6}\n");
+  expect(await exported("app/inner/")).toEqual({ e: "5", f: 6 });
 });
 
 test("keys without types export as strings, without Consul's folders, until a deploy", async () => {
@@ -145,7 +159,10 @@ test("a section of strings does not change the key of types, which another party
   const before = await kv("get a/.kv-types -o json");
   await kv("import - --format yaml --prefix a/", 'bob: {pin: "12"}\n');
   expect(await kv("get a/.kv-types -o json")).toEqual(before);
-  expect(JSON.parse((await kv("export --format json --prefix a/")).out)).toEqual({ "alice/port": 80, "bob/pin": "12" });
+  expect(JSON.parse((await kv("export --format json --prefix a/")).out)).toEqual({
+    alice: { port: 80 },
+    bob: { pin: "12" },
+  });
 });
 
 test("an invalid key of types above a prefix does not stop its export", async () => {
@@ -171,4 +188,37 @@ test("a part that is deployed by itself does not inherit the spellings of the fi
   await kv("restore - --format yaml --prefix q/ --yes", "db: {mode: 0x10, port: 1}\n");
   await kv("restore - --format yaml --prefix q/db/ --yes", 'mode: "0x10"\n');
   expect(JSON.parse((await kv("export --format json --prefix q/db/")).out)).toEqual({ mode: "0x10" });
+});
+
+test.for([
+  ["import", "db: {pool: {max: 2}}\n"],
+  ["import", "db: {port: 81}\n"],
+  ["restore --yes", 'db: {port: 80, pin: "12", pool: {min: 1}}\n'],
+])("what 0.9.0 deployed keeps its meaning before and after %s of %j", async ([verb, file = ""]) => {
+  const { kv, exported } = cluster();
+  await kv('put a/.kv-types [["db",{"section":true}],["db/pin",{"string":true}]]');
+  for (const setting of ["port 80", "pin 12", "pool/min 1"]) await kv(`put a/db/${setting}`);
+  const db = { port: 80, pin: "12", pool: { min: 1 } };
+  expect([await exported("a/", ""), await exported("a/db/", "")]).toEqual([{ db }, db]);
+  expect(await kv(`${verb} - --format yaml --prefix a/`, file)).toMatchObject({ code: 0 });
+  const added = parseYaml(file).db;
+  expect(await exported("a/", "")).toEqual({ db: { ...db, ...added, pool: { ...db.pool, ...added.pool } } });
+});
+
+test("a section is not deployed in the place of a value of the file above it", async () => {
+  const { kv } = cluster();
+  await kv("import - --format yaml --prefix a/", "tls: false\n");
+  const refused = { code: 2, err: expect.stringContaining("(a/tls) would be both a value and a section") };
+  expect(await kv("restore - --format yaml --prefix a/tls/ --yes", "cert: x\n")).toMatchObject(refused);
+});
+
+test("an export refuses a prefix that lacks its slash, and the SDK rounds no integer", async () => {
+  const { kv } = cluster();
+  await kv("import - --format yaml --prefix app/", "id: 1234567890123456789\n");
+  expect(await kv("export --format json --prefix app")).toMatchObject({
+    code: 2,
+    err: expect.stringContaining("write app/"),
+  });
+  const keys = stored("yaml", "id: 1234567890123456789\n").map(([key, value]) => ({ key, value }));
+  expect(deployedObject(keys)).toEqual({ id: 1234567890123456789n });
 });

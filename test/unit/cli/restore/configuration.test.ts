@@ -8,7 +8,7 @@ const BEFORE = "app/a\t1\napp/b\t2\napp/c\t3\nother\t4\n";
 
 async function deployed(): Promise<ReturnType<typeof newCluster>> {
   const cluster = newCluster();
-  await cluster.kv("import - --format yaml", 'app: {a: "1", b: "2", c: "3"}\nother: "4"');
+  await cluster.kv("import - --format yaml --plain-keys", 'app: {a: "1", b: "2", c: "3"}\nother: "4"');
   return cluster;
 }
 
@@ -16,12 +16,12 @@ test("a restore makes the prefix equal to the file, after a preview of the same 
   const { kv, folder, listed } = await deployed();
   writeFileSync(folder.in("app.yaml"), "a: 1\nb: 5\nd:\n  e: [6]\n");
   const restore = `restore ${folder.in("app.yaml")} --format yaml --prefix app/`;
-  const changes = "create\tapp/.kv-types\nchange\tapp/b\ndelete\tapp/c\ncreate\tapp/d/e\n";
+  const changes = "create\tapp/.kv-types\nchange\tapp/b\ndelete\tapp/c\ncreate\tapp/d/.kv-types\ncreate\tapp/d/e\n";
   expect((await kv(`${restore} --dry-run`)).out).toContain(`${changes}dry run`);
   expect(await kv(restore)).toMatchObject({ code: 2, err: expect.stringContaining("--yes") });
   expect(await listed()).toBe(BEFORE);
   expect((await kv(`${restore} --yes`)).out).toContain(`${changes}restored`);
-  expect(await listed()).toContain("\napp/a\t1\napp/b\t5\napp/d/e\t[6]\nother\t4\n");
+  expect(await listed()).toContain("\napp/a\t1\napp/b\t5\napp/d/.kv-types\t[]\napp/d/e\t[6]\nother\t4\n");
 });
 
 test.for([
@@ -46,9 +46,9 @@ test.for([
   expect(await listed()).toBe(BEFORE);
 });
 
-test("all keys are replaced by a restore with --keep-new, and one without", async () => {
+test("all keys are replaced with --delete-missing", async () => {
   const { kv, listed } = await deployed();
-  for (const flags of ["--keep-new --yes", "--yes"]) await kv(`restore - --format env --prefix app/ ${flags}`, "z=1\n");
+  await kv("restore - --format env --prefix app/ --yes --delete-missing", "z=1\n");
   expect(await listed()).toBe("app/z\t1\nother\t4\n");
 });
 
@@ -95,7 +95,7 @@ test("a prefix without a separator deletes no keys of its neighbours", async () 
 test("--delete-missing undoes an import into an empty prefix", async () => {
   const { kv, listed } = await deployed();
   await kv("import - --format env --prefix new/", "a=1\n");
-  const line = "restore --prefix new/ --revision 4 --yes";
+  const line = "restore --prefix new/ --revision 1 --yes";
   expect(await kv(line)).toMatchObject({ code: 2, err: expect.stringContaining("add --delete-missing") });
   expect(await kv(`${line} --delete-missing`)).toMatchObject({ code: 0 });
   expect(await listed()).toBe(BEFORE);

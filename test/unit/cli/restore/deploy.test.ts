@@ -1,9 +1,7 @@
 // Tier: slow-unit
 /** A deploy is one transaction, guarded on its whole prefix. */
 import { expect, onTestFinished, test } from "vitest";
-import { planOf } from "../../../../cli/restore/changes.ts";
-import { deploy } from "../../../../cli/restore/deploy.ts";
-import { readGuard } from "../../../../cli/restore/guard.ts";
+import { applyPlan, makePlan } from "../../../../apps/restore/index.ts";
 import { bytes, connect, type Kv } from "../../../../client/index.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { newCluster } from "../commands/fake-cluster.ts";
@@ -13,25 +11,24 @@ const X = utf8("x");
 const fileOf = (count: number): string => Array.from({ length: count }, (_, at) => `k${at}=v\n`).join("");
 
 /** Plans to change app/b and to create app/n. app/m has a lease. */
-async function planned(guarding = {}) {
+async function planned(intent = {}, names = "bdfntv") {
   const { kv: run, cluster, network } = newCluster();
   await run("restore - --format env --prefix app/ --yes", "b=1\nd=1\nf=1\nt=1\nv=1\n");
   const kv = await connect({ cluster, transport: network.transport, codec: bytes });
   onTestFinished(() => kv.close());
   await kv.put("app/m", X, { ttl: 600 });
-  const wanted = new Map([..."bdfntv"].map((name) => [`app/${name}`, utf8(name === "b" ? "2" : "1")]));
-  const { changes } = await planOf(kv, prefix, wanted, { keepsNew: false, isConfiguration: true });
-  const guarded = { prefix, changes, ...guarding };
-  const guard = await readGuard(kv, guarded);
+  const values = new Map([...names].map((name) => [`app/${name}`, utf8(name === "b" ? "2" : "1")]));
+  const source = { values, lack: null, doubt: null, configuration: { types: null, openKey: null } };
+  const plan = await makePlan(kv, source, { prefix, writer: "client", keepsNew: false, allowsSteps: false, ...intent });
   const valueOfB = async () => (await run("get app/b")).out;
   const holds = async () =>
     (
       await kv
         .txn()
-        .if(...guard.conditions)
+        .if(...(plan.guard?.conditions ?? []))
         .commit()
     ).succeeded;
-  return { kv, valueOfB, holds, finish: () => deploy(kv, { ...guarded, guard }, () => {}) };
+  return { kv, valueOfB, holds, finish: () => applyPlan(kv, plan, () => {}) };
 }
 
 type Meanwhile = [string, (kv: Kv<Uint8Array>) => Promise<unknown>];
@@ -67,7 +64,7 @@ test.for<Meanwhile>([
 });
 
 test("the guard of a proposal survives the end of a leased key, but no write", async () => {
-  const { kv, holds } = await planned({ isProposed: true });
+  const { kv, holds } = await planned({ writer: "parties" });
   await kv.delete("app/m");
   expect(await holds()).toBe(true);
   await kv.put("app/l", X);
@@ -75,9 +72,9 @@ test("the guard of a proposal survives the end of a leased key, but no write", a
 });
 
 test("a deploy that deletes nothing guards only the keys of its file", async () => {
-  const { kv, holds } = await planned({ only: new Set(["app/b", "app/d", "app/m", "app/n", "app/u"]) });
+  const { kv, holds } = await planned({ keepsNew: true }, "bdnu");
   await kv.put("app/m", X, { ttl: 600 });
-  await kv.put("app/v", X);
+  for (const other of ["a", "f", "v"]) await kv.put(`app/${other}`, X);
   expect(await holds()).toBe(true);
   await kv.put("app/u", X);
   expect(await holds()).toBe(false);
@@ -106,12 +103,26 @@ test("a deploy above the limits is refused, also in a preview, unless steps are 
   expect((await kv("count")).out).toBe("3\n");
 });
 
-test("only a preview shows values, and it can report drift", async () => {
+test("a preview can report drift, and shows values in a log only on request", async () => {
   const { kv } = newCluster();
   const line = "restore - --format env --prefix app/";
   expect(JSON.stringify(await kv(`${line} --yes`, "pin=first\n"))).not.toContain("first");
   expect(await kv(`${line} --dry-run --exit-code`, "pin=first\n")).toMatchObject({ code: 0, err: "" });
-  const err = expect.stringMatching(/app\/pin.*first.*second/);
-  expect(await kv(`${line} --dry-run --exit-code`, "pin=second\n")).toMatchObject({ code: 1, err });
-  expect(await kv(`${line} --dry-run --keys-only`, "pin=second\n")).toMatchObject({ code: 0, err: "" });
+  const err = expect.stringMatching(/pin.*first.*second/s);
+  expect(await kv(`${line} --dry-run --exit-code`, "pin=second\n")).toMatchObject({ code: 1, err: "" });
+  expect(await kv(`${line} --dry-run --values`, "pin=second\n")).toMatchObject({ code: 0, err });
+});
+
+test("a rollback is one transaction, which also guards the keys that it leaves unchanged", async () => {
+  const { kv: run, cluster, network } = newCluster();
+  await run("restore - --format env --prefix app/ --yes", fileOf(300));
+  await run("restore - --format env --prefix app/ --yes", fileOf(300).replaceAll("=v", "=w").replace("=w", "=v"));
+  await using kv = await connect({ cluster, transport: network.transport, codec: bytes });
+  const values = new Map(Array.from({ length: 300 }, (_, at) => [`app/k${at}`, utf8("v")]));
+  const intent = { prefix, writer: "client", keepsNew: false, allowsSteps: true } as const;
+  const plan = await makePlan(kv, { values, lack: null, doubt: null }, intent);
+  await kv.put("app/k0", X);
+  await expect(applyPlan(kv, plan, () => {})).rejects.toThrow("app/k0 has changed since the preview");
+  expect(await run("restore --prefix app/ --revision 1 --yes")).toMatchObject({ code: 0, err: "" });
+  expect((await kv.page({ limit: 1 })).revision).toBe(4n);
 });

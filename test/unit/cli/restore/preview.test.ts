@@ -2,10 +2,11 @@
 /** The plan, the preview and the order of `kv restore`, compared with what the real executor does. */
 import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { makeChanges } from "../../../../apps/restore/apply.ts";
+import { type Change, makePlan } from "../../../../apps/restore/index.ts";
+import { orderedSteps, type Step, stepsOf } from "../../../../apps/restore/order.ts";
+import { standingOf } from "../../../../apps/restore/standing.ts";
 import type { BytesKv } from "../../../../cli/cluster/session.ts";
-import { type Change, makeChanges, planOf, type Step, stepsOf } from "../../../../cli/restore/changes.ts";
-import { orderedSteps } from "../../../../cli/restore/order.ts";
-import { standingOf } from "../../../../cli/restore/standing.ts";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST, LEVEL_SUPPORTED_MIN } from "../../../../protocol/base/levels.ts";
@@ -15,7 +16,8 @@ import { id, LONER, offer, quota, rule, Shared, successor } from "../../service/
 
 async function preview(kv: BytesKv, prefix: string, earlier: Readonly<Record<string, string>>) {
   const values = new Map(Object.entries(earlier).map(([key, value]) => [key, utf8(value)]));
-  const { changes } = await planOf(kv, utf8(prefix), values, { keepsNew: false });
+  const intent = { prefix: utf8(prefix), writer: "nobody", keepsNew: false, allowsSteps: true } as const;
+  const { changes } = await makePlan(kv, { values, lack: null, doubt: null }, intent);
   return { changes, ...(await standingOf(kv, changes)) };
 }
 
@@ -212,11 +214,17 @@ test("a restore waits while the history is full, and says so once", async () => 
   vi.spyOn(kv.service, "order").mockRejectedValueOnce(full).mockRejectedValueOnce(full);
   const said: string[] = [];
   await Promise.all([makeChanges(kv, [changes], (why) => said.push(why)), vi.runAllTimersAsync()]);
-  expect([said, cluster.value("p/a")]).toEqual([["retry later"], "then"]);
+  expect([said, cluster.value("p/a")]).toEqual([["waiting: retry later"], "then"]);
 });
 
 test("transactions are limited by count and size", () => {
-  const change = (value: Uint8Array | null): Change => ({ type: "change", key: utf8("k"), value, present: null });
+  const change = (value: Uint8Array | null): Change => ({
+    type: "change",
+    key: utf8("k"),
+    value,
+    present: null,
+    expiry: {},
+  });
   const large = change(new Uint8Array(1024 * 1024));
   const steps = stepsOf([...Array.from({ length: 130 }, () => change(null)), large, large]);
   expect(steps.map((step) => step.length)).toEqual([128, 2, 1, 1]);

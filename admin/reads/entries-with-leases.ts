@@ -1,19 +1,25 @@
 /** Reads entries with their leases, which the SDK's entries omit. */
-import { setTimeout as pause } from "node:timers/promises";
 import type { ScanOptions } from "../../client/base/kv-types.ts";
+import type { Kv } from "../../client/kv/kv.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { StoreEntry } from "../../protocol/store/store-commands.ts";
-import type { KeyValue } from "../input/jsonl.ts";
-import type { BytesKv } from "./session.ts";
+
+type BytesKv = Kv<Uint8Array>;
+
+export interface LeasedEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** In hexadecimal. */
+  readonly lease: string | undefined;
+  readonly modRevision: bigint;
+  readonly writer: string | null;
+}
 
 type Selection = Pick<ScanOptions, "prefix" | "from" | "to" | "consistency" | "revision" | "stamps">;
 
 /** Like `Kv.range`, and needs no other rights. `writer` is null without `stamps`. @throws QuorateError */
-export async function* entriesWithLeases(
-  kv: BytesKv,
-  options: Selection,
-): AsyncGenerator<KeyValue & { readonly modRevision: bigint; readonly writer: string | null }, undefined> {
+export async function* entriesWithLeases(kv: BytesKv, options: Selection): AsyncGenerator<LeasedEntry, undefined> {
   const [{ bytes }, { Commands }, { systemClock }, { pageReader }, { Scope }, { stampOf }] = await Promise.all([
     import("../../client/base/codecs.ts"),
     import("../../client/commands/commands.ts"),
@@ -51,7 +57,7 @@ const CONNECTING_MS_MAX = 2_000;
 async function connectedReplicas(kv: BytesKv): Promise<number> {
   const untilMs = performance.now() + CONNECTING_MS_MAX;
   while (performance.now() < untilMs && kv.replicas().some(({ connected, fault }) => !connected && !fault))
-    await pause(20);
+    await new Promise((resolve) => setTimeout(resolve, 20));
   return kv.replicas().filter(({ connected }) => connected).length;
 }
 

@@ -14,9 +14,9 @@ import { ownerNamed, partyNamed } from "../../protocol/governance/permissions.ts
 import { isPolicyKey, OFFER_PREFIX, SUCCESSOR_PREFIX, weightOf } from "../../protocol/governance/rules.ts";
 import { canonicalPrefixes, prefixOf } from "../../protocol/store/key-ranges.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
-import type { BytesKv } from "../cluster/session.ts";
-import { type Change, stepsOf } from "./changes.ts";
-import type { Space } from "./order.ts";
+import type { Change } from "./changes.ts";
+import { type Space, stepsOf } from "./order.ts";
+import type { BytesKv } from "./source.ts";
 
 const JOINT = hex(bytesOf(JOINT_WRITER));
 const NO_RIGHT = "this client has no right to write it";
@@ -34,6 +34,15 @@ export interface Standing {
   /** Whether the key is under an `owned` rule. */
   isOwned(key: Uint8Array): boolean;
 }
+
+/** For changes that this client does not make. */
+export const UNJUDGED: Standing = {
+  forbidden: new Map(),
+  doubtful: new Map(),
+  space: null,
+  party: null,
+  isOwned: () => false,
+};
 
 export async function standingOf(kv: BytesKv, changes: readonly Change[]): Promise<Standing> {
   const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency: "linearizable" });

@@ -1,7 +1,13 @@
 /** Orders the changes of a restore, so that one that fails halfway has deleted as little as possible. */
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { printable } from "../terminal/text.ts";
-import { type Change, Packer, type Step, stepsOf } from "./changes.ts";
+import { printable } from "../../protocol/base/printable.ts";
+import type { Change } from "./changes.ts";
+
+const STEP_CHANGES_MAX = 128;
+const STEP_BYTES_MAX = 512 * 1024;
+
+/** The changes of one transaction. */
+export type Step = readonly Change[];
 
 /** A quota, in bytes as `weightOf` counts them. */
 export interface Space {
@@ -89,4 +95,34 @@ function refusalOf(steps: readonly Step[], { party, quota, used, growthOf }: Spa
     before += growth;
   }
   return null;
+}
+
+/** Divides the changes into transactions, in their order. */
+export function stepsOf(changes: readonly Change[]): Step[] {
+  const packer = new Packer();
+  for (const change of changes) packer.add(change);
+  return packer.steps;
+}
+
+const sizeOf = ({ key, value }: Change): number => 3 * key.length + (value?.length ?? 0);
+
+/** Fills one transaction after the other. */
+class Packer {
+  readonly steps: Change[][] = [];
+  #bytes = 0;
+
+  /** Whether the change would join the last transaction. */
+  fits(change: Change): boolean {
+    const length = this.steps.at(-1)?.length ?? STEP_CHANGES_MAX;
+    return length < STEP_CHANGES_MAX && this.#bytes + sizeOf(change) <= STEP_BYTES_MAX;
+  }
+
+  add(change: Change): void {
+    if (!this.fits(change)) {
+      this.steps.push([]);
+      this.#bytes = 0;
+    }
+    this.steps.at(-1)?.push(change);
+    this.#bytes += sizeOf(change);
+  }
 }

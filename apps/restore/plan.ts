@@ -1,0 +1,104 @@
+/** Turns a source and the present keys into a plan. Making a plan changes nothing. */
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { type Change, type Difference, differenceOf } from "./changes.ts";
+import { FolderTypes } from "./folder-types.ts";
+import { excessOf, type Guard, guardOf } from "./guard.ts";
+import { ifAny, type Objection, objectionsToShape, objectionsToSource } from "./objections.ts";
+import { orderedSteps, requireSpace, type Step } from "./order.ts";
+import { type Present, readPresent } from "./present.ts";
+import type { BytesKv, Intent, Source } from "./source.ts";
+import { type Standing, standingOf, UNJUDGED } from "./standing.ts";
+
+export interface Plan extends Difference, Course {
+  readonly source: Source;
+  readonly intent: Intent;
+  readonly standing: Standing;
+  /** The changes that this client may not make, with the reason. Those that are not in `changes` are skipped. */
+  readonly forbidden: ReadonlyMap<Change, string>;
+}
+
+/** How the changes are made. */
+interface Course {
+  /** Set if they are one transaction. */
+  readonly guard: Guard | null;
+  /** Otherwise, they are these. */
+  readonly steps: readonly Step[];
+  /** A plan with objections must not be applied or proposed. The most basic one comes first. */
+  readonly objections: readonly Objection[];
+}
+
+type Types = ReadonlyMap<string, Uint8Array>;
+
+/** @throws QuorateError */
+export async function makePlan(kv: BytesKv, source: Source, intent: Intent): Promise<Plan> {
+  const present = await readPresent(kv, source, intent);
+  const file = source.configuration?.types;
+  const folders = file ? new FolderTypes(file, present, intent) : null;
+  const { types, wanted } = compare(source, folders, present, intent);
+  const isJudged = intent.writer === "client" && wanted.changes.length > 0;
+  const standing = isJudged ? await standingOf(kv, wanted.changes) : UNJUDGED;
+  const forbidden = new Map([...standing.forbidden, ...(intent.skipForbidden ? standing.doubtful : [])]);
+  const ofTypes = forbidden.keys().filter(({ key }) => types.has(latin1(key)));
+  const [dispensable, needed] = partition(ofTypes, ({ key }) => folders?.isDispensable(latin1(key), source) ?? false);
+  const skipped = new Set(intent.skipForbidden ? forbidden.keys() : dispensable);
+  const difference = { ...wanted, changes: wanted.changes.filter((change) => !skipped.has(change)) };
+  const objections = [
+    ...objectionsToSource(source, difference, intent),
+    ...(file && folders ? objectionsToShape(file, folders, present, intent) : []),
+    ...(forbidden.size > skipped.size ? [{ type: "forbidden" } as const] : []),
+    ...ifAny({ type: "types-forbidden", keys: needed.map(({ key }) => key) }),
+  ];
+  const planned = { ...difference, source, intent, standing, forbidden };
+  const course = objections.length > 0 ? { ...NO_COURSE, objections } : courseOf(planned, types, present);
+  return { ...planned, ...course };
+}
+
+function partition<T>(items: Iterable<T>, holds: (item: T) => boolean): [T[], T[]] {
+  const { yes = [], no = [] } = Object.groupBy(items, (item) => (holds(item) ? "yes" : "no"));
+  return [yes, no];
+}
+
+function compare(
+  source: Source,
+  folders: FolderTypes | null,
+  present: Present,
+  intent: Intent,
+): { readonly types: Types; readonly wanted: Difference } {
+  const using = (types: Types) => ({ types, wanted: differenceOf({ source, types }, present, intent) });
+  if (folders?.areNeeded) return using(folders.values());
+  const plain = using(new Map());
+  // Without a key of its own, one above the prefix could change what the parties have approved.
+  return folders && intent.writer === "parties" && plain.wanted.changes.length > 0 ? using(folders.values()) : plain;
+}
+
+const NO_COURSE: Course = { guard: null, steps: [], objections: [] };
+
+function courseOf(plan: Omit<Plan, keyof Course>, types: Types, present: Present): Course {
+  const { changes, intent, standing } = plan;
+  if (changes.length === 0 || intent.writer === "nobody") return NO_COURSE;
+  let why = "";
+  try {
+    for (const only of scopesOf(plan, types)) {
+      const guard = guardOf({ prefix: intent.prefix, changes, only, isProposed: intent.writer === "parties" }, present);
+      const excess = excessOf(guard);
+      why ||= excess ?? "";
+      if (excess !== null) continue;
+      requireSpace(changes, standing.space);
+      return { ...NO_COURSE, guard };
+    }
+    if (!intent.allowsSteps) return { ...NO_COURSE, objections: [{ type: "too-large", why }] };
+    return { ...NO_COURSE, steps: orderedSteps(changes, standing.space, standing.doubtful) };
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.code !== "QUOTA_EXCEEDED") throw error;
+    return { ...NO_COURSE, objections: [{ type: "quota", error }] };
+  }
+}
+
+/** The keys to guard, where null is the whole prefix. The first choice that fits into a transaction is taken. */
+function* scopesOf({ source, intent, changes }: Omit<Plan, keyof Course>, types: Types): Generator<Set<string> | null> {
+  // Keys that this client must skip are usually another party's, and may change all the time.
+  if (!intent.skipForbidden) yield intent.keepsNew ? new Set([...source.values.keys(), ...types.keys()]) : null;
+  // Steps would guard no more than this, and one transaction shows no mix.
+  if (intent.skipForbidden || intent.allowsSteps) yield new Set(changes.map(({ key }) => latin1(key)));
+}
