@@ -1,4 +1,6 @@
-/** Compares a source with the present keys. The result follows from these alone, so a second run continues the first. */
+/**
+ * Compares a source with the present keys. The result follows from these alone, so a second run continues the first.
+ */
 import type { ExpiryOptions } from "../../client/base/kv-types.ts";
 import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { bytesOf, sameBytes } from "../../protocol/base/bytes.ts";

@@ -13,6 +13,7 @@ import { type Standing, standingOf, UNJUDGED } from "./standing.ts";
 export interface Plan extends Difference, Course {
   readonly source: Source;
   readonly intent: Intent;
+  readonly present: Present;
   readonly standing: Standing;
   /** The changes that this client may not make, with the reason. Those that are not in `changes` are skipped. */
   readonly forbidden: ReadonlyMap<Change, string>;
@@ -49,8 +50,8 @@ export async function makePlan(kv: BytesKv, source: Source, intent: Intent): Pro
     ...(forbidden.size > skipped.size ? [{ type: "forbidden" } as const] : []),
     ...ifAny({ type: "types-forbidden", keys: needed.map(({ key }) => key) }),
   ];
-  const planned = { ...difference, source, intent, standing, forbidden };
-  const course = objections.length > 0 ? { ...NO_COURSE, objections } : courseOf(planned, types, present);
+  const planned = { ...difference, source, intent, present, standing, forbidden };
+  const course = objections.length > 0 ? { ...NO_COURSE, objections } : courseOf(planned, types);
   return { ...planned, ...course };
 }
 
@@ -74,8 +75,8 @@ function compare(
 
 const NO_COURSE: Course = { guard: null, steps: [], objections: [] };
 
-function courseOf(plan: Omit<Plan, keyof Course>, types: Types, present: Present): Course {
-  const { changes, intent, standing } = plan;
+function courseOf(plan: Omit<Plan, keyof Course>, types: Types): Course {
+  const { changes, intent, present, standing } = plan;
   if (changes.length === 0 || intent.writer === "nobody") return NO_COURSE;
   let why = "";
   try {

@@ -130,9 +130,9 @@ export function importCommand(io: Io): Command {
           "before anything is written; from stdin or a pipe, the earlier records remain written. The keys of locks in a file are skipped.\n" +
           "--timeout limits each put (default: 15s).\n" +
           "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written; a list, a null or an\n" +
-          "empty object is stored as JSON text. The key .kv-types under the prefix keeps the types.\n" +
-          "The whole file is checked before anything is written. Keys of locks are left alone. So are\n" +
-          "keys with a lease, unless you give --ttl or --keep-ttl; a different value for one is refused (exit code 2).\n" +
+          "empty object is stored as JSON text. A key .kv-types in each folder keeps the types. The settings are written in one\n" +
+          "transaction if they fit, and end permanent unless you give --ttl or --keep-ttl. Keys of locks are left alone. An import never\n" +
+          "deletes, so it refuses to put a section in the place of a value, or the reverse (exit code 2).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
           "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights. Unless the cluster is new\n" +
@@ -309,7 +309,7 @@ export function exportCommand(io: Io): Command {
     .addOption(
       new Option("--format <format>", "write a configuration file instead of JSON lines").choices(CONFIG_FORMATS),
     )
-    .option("--nested", "with --format json or yaml, rebuild nested objects and lists")
+    .option("--nested", "with --format json or yaml, also nest the keys that no file has deployed")
     .addOption(
       new Option(
         "--leased-keys <how>",
@@ -338,15 +338,15 @@ export function exportCommand(io: Io): Command {
           'A key with a lease also has a "lease" field; kv import and kv restore then need --leased-ttl TIME or --leased-keys.\n' +
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
           "recognizes a file that is cut short or covers another prefix. An export without keys is one line of the type mark.\n" +
-          "--format writes one flat object, or a .env file, with the prefix removed from the keys. If a key or value does not fit the\n" +
-          "format, nothing is written. A deployed file keeps its types; other keys are strings. --nested rebuilds the levels of names.\n" +
-          "It refuses a key a together with a key a/b.\n" +
+          "--format writes one object, or a .env file, with the prefix removed from the keys. If a key or value does not fit the format,\n" +
+          "nothing is written. A deployed file comes back nested and with its types. Other keys are strings, and stay flat without\n" +
+          "--nested. A nested export refuses a key a together with a key a/b.\n" +
           "--format env refuses lines that a shell, Docker or python-dotenv would execute or misread. Never source what others can write.\n" +
           "With --format, keys of locks are always left out, and the exit code is 1 if there are no settings.",
         examples: [
           "kv export > backup.jsonl",
           "kv export --prefix shop/ --revision 12",
-          "kv export --prefix config/ --format yaml --nested",
+          "kv export --prefix config/ --format yaml",
           "kv export --consistency local > rescued.jsonl",
         ],
       }),

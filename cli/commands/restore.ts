@@ -72,21 +72,20 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
     .addHelpText(
       ...helpTail({
         notes:
-          "The command prints each change (create, change or delete) and asks for confirmation. With --dry-run or the question, it also\n" +
-          "shows the old and new values on stderr. The changes are new writes of this client. If its rights, a rule or its quota forbid\n" +
-          "one, the command names the key, changes nothing and exits with code 4.\n" +
-          "A configuration is deployed in one transaction. If a key under the prefix that has no lease changes after the preview, nothing\n" +
-          "is changed (exit code 4). The key .kv-types under the prefix keeps the types of the settings.\n" +
+          "The command prints each change (create, change or delete) and asks for confirmation. On a terminal, or with --values, the\n" +
+          "preview also shows the old and new values on stderr. The changes are new writes of this client. If its rights, a rule or its\n" +
+          "quota forbid one, the command names the key, changes nothing and exits with code 4.\n" +
+          "All changes are made in one transaction. If a permanent key under the prefix changes after the preview, nothing is changed\n" +
+          "(exit code 4). A backup or revision that exceeds one transaction takes several, with deletions last unless the quota needs\n" +
+          "their space; if one of its keys changes meanwhile, the command stops with exit code 4 and can be run again.\n" +
+          "A key .kv-types in each folder of a configuration keeps the types of its settings.\n" +
           "--propose makes the changes as one joint write. It proposes nothing without changes, or if your proposal for them is pending.\n" +
-          "Other restores make up to 128 changes and 512 KiB at one revision, with deletions last unless the quota needs their space.\n" +
-          "If one of their keys changes after the preview, the command stops with exit code 4 and can be run again.\n" +
-          "It refuses an export or dump that lacks lines, covers less than the prefix or mixes states (exit code 2). To delete by a file\n" +
-          "without the marks of kv export, or by a configuration whose last line is unfinished, it needs --delete-missing.\n" +
-          "So does a revision at which the prefix had no keys. With --format, it refuses a file without settings, one that would replace\n" +
-          "all keys with others, and, without --keep-new, a prefix that ends in a letter or digit (exit code 2).\n" +
-          "A key that had a lease, and is gone or changed, needs --leased-ttl or --leased-keys (exit code 2). Keys that locks had, and new\n" +
-          "keys with a lease, are left alone. With --format, so are keys of locks and all keys that have a lease; a different value for one\n" +
-          "of the latter is refused (exit code 2). The earlier values must fit in memory.",
+          "It refuses an export or dump that lacks lines, covers less than the prefix or mixes states (exit code 2). Deletions need\n" +
+          "--delete-missing if a file lacks the marks of kv export, if a configuration shares no setting with the prefix or comes from\n" +
+          "a pipe that ends inside a line, and if the prefix had no keys at the revision. It refuses a configuration without settings\n" +
+          "and, without --keep-new, for a prefix that ends in a letter or digit (exit code 2).\n" +
+          "A key that had a lease, and is gone or changed, needs --leased-ttl or --leased-keys (exit code 2). Keys of locks, and keys with\n" +
+          "a lease that the source lacks, are left alone. A setting that a configuration names ends permanent. The keys must fit in memory.",
         json:
           'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}; ' +
           '"forbidden":1 if changes were skipped; "incomplete":true if --allow-incomplete was needed',

@@ -1,7 +1,7 @@
 /** Prints a plan: its changes on stdout, and values, notes and warnings on stderr. */
-import { differenceLines } from "../../admin/review/difference.ts";
+import { settingsLines } from "../../admin/review/settings-difference.ts";
 import type { Change, Plan } from "../../apps/restore/index.ts";
-import { bytesField, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesField, bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { isPolicyKey } from "../../protocol/governance/rules.ts";
 import { INERT_POLICY } from "../import/arrival.ts";
 import { type Format, type Io, writeErr, writeOut, writeReport } from "../terminal/io.ts";
@@ -25,14 +25,24 @@ export function printForbidden(io: Io, { forbidden }: Plan): void {
 /** `revision` is the source's, if it is an earlier revision. */
 export function printDetails(io: Io, plan: Plan, revision: bigint | undefined): void {
   const { changes, steps, intent } = plan;
-  for (const { key, present, value } of intent.keepsValues ? changes : [])
-    writeReport(io, "stderr", `${differenceLines(key, present?.value ?? null, value).join("\n")}\n`);
+  if (intent.keepsValues && changes.length > 0) writeReport(io, "stderr", `${valueLines(plan).join("\n")}\n`);
   if (steps.length > 1) {
     writeErr(io, `kv: the changes take ${steps.length} transactions, so readers can see the states between them\n`);
     const need = `a second run needs revision ${revision} to be still in the history; kv export --revision saves it`;
     if (revision !== undefined) writeErr(io, `kv: ${need}\n`);
   }
   printWarnings(io, plan);
+}
+
+/** A key that stays is passed too, because a change of types can give it another meaning. */
+function valueLines({ changes, present, intent, source }: Plan): string[] {
+  const changed = new Set(changes.map(({ present }) => present));
+  const staying = present.keys.filter((each) => !changed.has(each));
+  const keys = [
+    ...changes.map(({ key, present, value }) => ({ key, before: present?.value ?? null, after: value })),
+    ...staying.map(({ name, value = null }) => ({ key: bytesOf(name), before: value, after: value })),
+  ];
+  return settingsLines(intent.prefix, keys, { values: true, isComplete: !(intent.keepsNew && source.configuration) });
 }
 
 export function printWarnings(io: Io, plan: Plan): void {

@@ -10,7 +10,8 @@ const DEPLOYED_OBJECT = new Signature("deployedObject", {
 
 /**
  * Returns the object of a file that was deployed with `kv restore` or `kv import`, with its types and nested names.
- * Pass all entries of the prefix or of one section, from a namespace with the default codec. Large integers are bigints.
+ * Pass all entries of the prefix or of one section, from a namespace with the default codec. Large integers are
+ * bigints.
  * @throws QuorateError DECODE_FAILED if the keys do not form an object, such as `db` together with `db/port`
  * @example
  * ```ts

@@ -51,6 +51,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "merge-retypes-the-keys-that-stay",
+    breaks: "durability",
+    rule: "decision 122: a key that a file does not name keeps its meaning",
+    foundBy: "test/unit/cli/import/config-types.test.ts",
+    file: "apps/restore/folder-types.ts",
+    find: "if (this.#intent.keepsNew) this.#keepMeanings(folders);",
+    replace: "if (this.#intent.keepsNew) this.#keepMeanings(new Map([['', new Map()]]));",
+  },
+  {
     name: "import-deletes-history-unasked",
     breaks: "durability",
     rule: "an import deletes history only with --delete-history",
