@@ -20,6 +20,7 @@ import type { BytesKv } from "./source.ts";
 
 const JOINT = hex(bytesOf(JOINT_WRITER));
 const NO_RIGHT = "this client has no right to write it";
+const INERT = "a rule or quota takes effect only through kv rule set or kv rule quota";
 export const BY_PROPOSAL = "it changes only by proposal";
 
 export interface Standing {
@@ -92,7 +93,8 @@ class Judge {
     const isOffer = hasPolicy && key.startsWith(OFFER_PREFIX);
     const offered = key.slice(OFFER_PREFIX.length);
     if (prefixOf(this.#writable, isOffer ? offered : key) === null) return NO_RIGHT;
-    if (!hasPolicy) return null;
+    // The replicas would store the key, but it would protect nothing.
+    if (!hasPolicy) return change.value && isPolicyKey(key) ? INERT : null;
     if (isPolicyKey(key) || key.startsWith(SUCCESSOR_PREFIX)) return BY_PROPOSAL;
     if (change.value && this.party === null && ownerNamed(this.#policy, name || null) !== null)
       return "this client's party was removed, so it can add no data";

@@ -80,7 +80,7 @@ export function importCommand(io: Io): Command {
     .addOption(
       new Option(
         "--format <format>",
-        "read a configuration file: a plain object or a .env file; .yaml, .yml and .env imply it",
+        "read a configuration file: a plain object or a .env file; .json, .yaml, .yml and .env imply it",
       )
         .choices(CONFIG_FORMATS)
         .conflicts("fromEtcd"),

@@ -35,7 +35,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
     .addOption(
       new Option(
         "--format <format>",
-        "make the prefix equal to a configuration file, read as by kv import; .yaml, .yml and .env imply it",
+        "make the prefix equal to a configuration file, read as by kv import; .json, .yaml, .yml and .env imply it",
       )
         .choices(CONFIG_FORMATS)
         .conflicts("revision"),

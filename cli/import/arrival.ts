@@ -47,7 +47,7 @@ export function requireAccepted(gap: string, { allowIncomplete }: Acceptance): v
   if (!allowIncomplete) throw new LineError(`${gap}; to accept an incomplete import, add --allow-incomplete`);
 }
 
-export const INERT_POLICY = "rules and quotas have no effect, so set them with kv rule set and kv rule quota";
+const INERT_POLICY = "rules and quotas have no effect, so set them with kv rule set and kv rule quota";
 
 /** Whether the key holds a rule, a quota, an offer or the successor of a party. */
 export function isReserved({ key }: { readonly key: Uint8Array }): boolean {

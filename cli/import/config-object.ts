@@ -8,7 +8,7 @@ import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { DEPTH_MAX, isTypesName, looksTyped, type Setting } from "../../protocol/config/deployed-settings.ts";
 import { jsonFaults, lineAt, quoted } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";
-import { CONFIG_BYTES_MAX, TOO_LARGE, UNTYPED } from "./config-formats.ts";
+import { UNTYPED } from "./config-formats.ts";
 import { type Entry, jsonText, List, Literal, NULL, TOO_DEEP, type Value } from "./config-values.ts";
 
 /** `JSON.parse` would round numbers, and reorder names. @throws LineError */
@@ -51,16 +51,12 @@ export function* settingsOf(root: Value, types: FileTypes | null): Generator<Set
   // The file has only comments or document markers.
   if ((root instanceof Literal ? root.text : root) === "") return;
   if (!Array.isArray(root)) throw new LineError("the file is not an object of names and values");
-  let sectionsLength = 0;
 
   function* flatten(entries: readonly Entry[], path: string, depth: number): Generator<Setting> {
     if (depth > DEPTH_MAX) throw new LineError(TOO_DEEP);
     for (const entry of entries) {
       const [name, { value }] = [path + entry.name, entry];
       if (Array.isArray(value) && value.length > 0) {
-        // Each section costs a key, and aliases can make millions of them.
-        sectionsLength += name.length;
-        if (sectionsLength > CONFIG_BYTES_MAX) throw new LineError(`with the full names of its sections, ${TOO_LARGE}`);
         if (types) note(types, name, { ...entry, value: [] }, true);
         yield* flatten(value, `${name}/`, depth + 1);
         continue;

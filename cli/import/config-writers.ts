@@ -8,6 +8,7 @@ import { LineError } from "../input/jsonl.ts";
 import { CONFIG_BYTES_MAX, TOO_LARGE } from "./config-formats.ts";
 import { parseJsonValue } from "./config-object.ts";
 import { type Entry, jsonText, List, Literal, type Value } from "./config-values.ts";
+import { escapeInvisible } from "./invisible-characters.ts";
 
 /** All strings are quoted, because each version of YAML converts other scalars. */
 const YAML_STYLE = { defaultStringType: "QUOTE_DOUBLE", doubleQuotedAsJSON: true, schema: "failsafe" } as const;
@@ -26,7 +27,8 @@ export function writeYaml(deployed: DeployedSettings, nested: boolean): string {
   // Indentation can multiply the size, and the library has no limit. YAML is seldom much shorter than JSON.
   indentedJson(root, 4 * CONFIG_BYTES_MAX);
   const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return yamlText(yamlOf(root, new Set()), { ...YAML_STYLE, customTags: ["null"] }).replace(UNPRINTABLE, escaped);
+  const text = yamlText(yamlOf(root, new Set()), { ...YAML_STYLE, customTags: ["null"] });
+  return escapeInvisible(text.replace(UNPRINTABLE, escaped));
 }
 
 function indentedJson(root: Value, charactersMax: number): string {

@@ -1,9 +1,7 @@
 /** Prints a plan: its changes on stdout, and values, notes and warnings on stderr. */
 import { settingsLines } from "../../admin/review/settings-difference.ts";
 import type { Change, Plan } from "../../apps/restore/index.ts";
-import { bytesField, bytesOf, latin1 } from "../../protocol/base/bytes.ts";
-import { isPolicyKey } from "../../protocol/governance/rules.ts";
-import { INERT_POLICY } from "../import/arrival.ts";
+import { bytesField, bytesOf } from "../../protocol/base/bytes.ts";
 import { type Format, type Io, writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
 import { namedKeys } from "../terminal/named-keys.ts";
@@ -49,8 +47,6 @@ export function printWarnings(io: Io, plan: Plan): void {
   const { changes, source, intent, standing } = plan;
   const warn = (text: string): void => writeErr(io, `kv: warning: ${text}\n`);
   if (source.lack !== null) warn(source.lack);
-  if (intent.writer !== "parties" && changes.some(({ key, value }) => value && isPolicyKey(latin1(key))))
-    warn(`restored ${INERT_POLICY}`);
   for (const [{ type, key }, why] of intent.skipForbidden ? [] : standing.doubtful)
     warn(
       `the restore may be refused, because it must ${type} ${printable(key)}: ${why}; --skip-forbidden leaves it alone`,

@@ -100,3 +100,18 @@ test("--delete-missing undoes an import into an empty prefix", async () => {
   expect(await kv(`${line} --delete-missing`)).toMatchObject({ code: 0 });
   expect(await listed()).toBe(BEFORE);
 });
+
+test("a rule is not restored as a key that protects nothing", async () => {
+  const { kv } = newCluster();
+  const [line, file] = ["restore - --prefix .quorate/ --yes", '{"key":".quorate/rule/acl/","value":"joint"}\n'];
+  expect(await kv(line, file)).toMatchObject({ code: 4, err: expect.stringContaining("kv rule set") });
+  expect(await kv(`${line} --skip-forbidden`, file)).toMatchObject({ code: 0 });
+  expect((await kv("count")).out).toBe("0\n");
+});
+
+test("a name with an invisible character survives an export and its deploy", async () => {
+  const { kv } = newCluster();
+  await kv("restore - --format yaml --prefix a/ --yes", '"x\\u200by": 1\n');
+  const { out } = await kv("export --format yaml --prefix a/");
+  expect(await kv("restore - --format yaml --prefix a/ --dry-run --exit-code", out)).toMatchObject({ code: 0 });
+});
