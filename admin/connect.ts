@@ -68,7 +68,7 @@ export async function connectAdministration(options: SignerConnectOptions): Prom
 
 /** Options of `connectGovernance()`. */
 export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
-  /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
+  /** The key file of one administrator or of a client that may propose or read every key, or the keys themselves. */
   readonly identity: string | Identity;
   /**
    * Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has

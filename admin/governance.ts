@@ -21,15 +21,17 @@ import type { LogOptions } from "./reads/reads.ts";
 import { approve, findProposal, finishTally, importFile, propose, reject } from "./route/ballot-route.ts";
 import { Route, type RouteOptions } from "./route/route.ts";
 import type { ProposedChange } from "./route/steps.ts";
+import { withdraw } from "./route/withdrawal.ts";
 import { GOVERNANCE_CALLS } from "./signatures.ts";
 
 /**
  * A connection that uses one key, for changes that several administrators approve on their own machines.
  * `connectGovernance` opens it.
  *
- * `propose`, `approve` and `reject` need an administrator's key or a `signer`. For the other methods, the key of a
- * client that may read every key is enough. An `id` may be shortened to 4 digits, as long as only one proposal begins
- * with them. Every method can throw NOT_PERMITTED, QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id`
+ * `propose`, `approve` and `reject` need an administrator's key or a `signer`; a client that may propose can use
+ * `propose`, and `list`, `get` and `withdraw` for its own proposals. For the other methods, the key of a client that
+ * may read every key is enough. An `id` may be shortened to 4 digits, as long as only one proposal begins with them.
+ * Every method can throw NOT_PERMITTED, QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id`
  * INVALID_ARGUMENT.
  */
 export class Governance implements AsyncDisposable {
@@ -56,7 +58,8 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Creates a proposal and approves it. If the threshold is 1, this also finishes it.
+   * Creates a proposal and approves it. If the threshold is 1, this also finishes it. A client's proposal has no
+   * approval, and must be a write under its prefixes (NOT_PERMITTED).
    * @throws QuorateError INVALID_ARGUMENT, and the errors of `approve`
    * @example
    * ```ts
@@ -107,10 +110,19 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
+   * Withdraws a proposal that this key has made. This is final, but only advice: its approvals stay valid, and the
+   * others can still approve and finish it with `force`.
+   * @throws QuorateError LEVEL_TOO_LOW; REFUSED if another key has made it, or it is done or expired
+   */
+  async withdraw(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
+    return this.route.call(options, (wait) => withdraw(this.route, id, wait));
+  }
+
+  /**
    * Executes the steps that are not done yet. Before adding a replica, it waits until that replica has the state. It is
    * safe to call this again after any error, and from several machines at once.
-   * @throws QuorateError REFUSED (`detail.reason` is PENDING, VOID, EXPIRED, SUPERSEDED or STOPS_CLUSTER), TIMEOUT (the
-   *   joining replica is not ready), LEVEL_UNKNOWN (a replica runs an earlier release), UNKNOWN_OUTCOME
+   * @throws QuorateError REFUSED (`detail.reason` is PENDING, VOID, EXPIRED, SUPERSEDED, WITHDRAWN or STOPS_CLUSTER),
+   *   TIMEOUT (the joining replica is not ready), LEVEL_UNKNOWN (a replica runs an earlier release), UNKNOWN_OUTCOME
    */
   async finish(id: string, options: FinishOptions = {}): Promise<ProposalInfo> {
     return this.route.call(options, async (given) =>

@@ -102,6 +102,7 @@ export const GOVERNANCE_CALLS = {
   get: { id: TEXT, ...WAITING },
   approve: { id: TEXT, options: optionsOf(APPROVE) },
   reject: { id: TEXT, ...WAITING },
+  withdraw: { id: TEXT, ...WAITING },
   finish: { id: TEXT, options: optionsOf(FINISH) },
   export: { id: TEXT, ...WAITING },
   import: { file: is.KEY, options: optionsOf<info.ImportOptions>({ ...APPROVE, name: TEXT }) },

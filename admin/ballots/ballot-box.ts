@@ -20,11 +20,13 @@ import {
   type BallotHead,
   encodeHead,
   isGenuine,
+  isVote,
   slotOf,
   supersedes,
   withinQuota,
 } from "../../protocol/governance/ballot.ts";
 import {
+  ALL_KINDS,
   decodeBallots,
   decodeHeads,
   decodePostOutcomes,
@@ -39,8 +41,10 @@ import {
   type PostOutcome,
   pageOf,
 } from "../../protocol/governance/ballot-requests.ts";
+import type { Proposer } from "../../protocol/governance/proposers.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
 import type { MemberRequest, MemberRequests } from "../members/member-requests.ts";
+import { withinRights } from "./client-ballots.ts";
 
 /** How long to wait for the other members once a quorum has answered. */
 const GRACE_MS = 250;
@@ -51,13 +55,14 @@ const POST_BACK_MS = 1_000;
 const RETRY_MS = 200;
 
 const UNKEPT: Readonly<Record<Exclude<PostOutcome, "kept" | "approved">, string>> = {
-  stranger: "does not recognize the key as an administrator key",
+  stranger: "does not recognize the key as an administrator key, or as a client that may propose",
   forged: "rejects the signature as invalid",
   expired: "says that the proposal has expired",
   ahead: "says that the proposal is valid for more than 30 days; check the clocks",
-  quota: "has reached its quota of ballots from this administrator; wait until some expire",
+  quota: "has reached its quota of ballots from this key; wait until some expire",
   busy: "is busy with other ballots from this administrator",
   disk: "cannot write to its disk",
+  outside: "says that this client may not propose that change",
 };
 
 export interface BallotBoxOptions {
@@ -67,6 +72,8 @@ export interface BallotBoxOptions {
   /** The newest view, with current addresses. */
   readonly view: () => View;
   readonly nowMs: () => number;
+  /** Called at most once for each `read`, and only if a member lists a ballot that needs it. */
+  readonly proposers: (wait: WaitOptions) => Promise<readonly Proposer[]>;
 }
 
 /** A failed request to a member. `passing` means transient. */
@@ -76,6 +83,7 @@ interface Failure {
 }
 
 const FALSE_BALLOT: Failure = { text: "sent an invalid ballot", kind: "lasting" };
+const UNCHECKED: Failure = { text: "listed ballots of clients whose rights could not be read", kind: "lasting" };
 
 /** The state of one `read`. Ballots are keyed by `nameOf`. */
 interface Reading {
@@ -88,6 +96,8 @@ interface Reading {
   /** Each member's ballots, by slot. */
   readonly listed: Map<Member, Map<string, BallotHead>>;
   readonly ended: AbortController;
+  /** Null until a listing needs them. Resolves to null if they cannot be read. */
+  proposers: Promise<readonly Proposer[] | null> | null;
 }
 
 export class BallotBox {
@@ -116,8 +126,9 @@ export class BallotBox {
   }
 
   /**
-   * Returns the current administrators' ballots, with verified headers. A faulty administrator may have several for one
-   * proposal. Ballots are also written back to members that lack them. @throws the errors of `post`
+   * Returns the ballots of the current administrators and proposers, with verified headers. A faulty administrator may
+   * have several for one proposal. Ballots are also written back to members that lack them. @throws the errors of
+   * `post`
    */
   async read(wait: WaitOptions): Promise<Ballot[]> {
     const reading: Reading = {
@@ -127,6 +138,7 @@ export class BallotBox {
       claims: new Map(),
       listed: new Map(),
       ended: new AbortController(),
+      proposers: null,
     };
     try {
       await this.#fromEnough("the proposals cannot be read", wait, (member) => this.#readFrom(member, reading));
@@ -139,7 +151,8 @@ export class BallotBox {
     await Promise.all(
       [...reading.listed].map(([member, has]) => this.#postBack(member, this.#lacking(has, ballots), endMs)),
     );
-    return ballots;
+    const { crypto, view } = this.#options;
+    return withinRights(crypto, view(), (await reading.proposers) ?? [], ballots);
   }
 
   async #readFrom(member: Member, reading: Reading): Promise<Failure | null> {
@@ -176,16 +189,32 @@ export class BallotBox {
     return { text: "request was cancelled", kind: "passing" };
   }
 
-  /** Ignores ballots of non-administrators, which a member in another view may list. */
+  /** Ignores ballots of other keys than administrators and proposers, which a member in another state may list. */
   async #headsOf(member: Member, reading: Reading): Promise<BallotHead[] | Failure> {
-    const body = await this.#ask(member, { path: HEADS_PATH, timeoutMs: reading.timeoutMs, bytesMax: HEADS_BYTES_MAX });
+    const wait = { timeoutMs: reading.timeoutMs, signal: reading.ended.signal };
+    const body = await this.#ask(member, {
+      path: HEADS_PATH,
+      body: ALL_KINDS,
+      timeoutMs: wait.timeoutMs,
+      bytesMax: HEADS_BYTES_MAX,
+    });
     if ("kind" in body) return body;
     const all = decodeHeads(body);
     if (isRejection(all)) return FALSE_BALLOT;
     const nowMs = this.#options.nowMs();
     const administrators = new Set(this.#options.view().administrators.map(latin1));
+    const isAdministrators = (head: BallotHead): boolean =>
+      head.vote !== "submit" && administrators.has(latin1(head.administrator));
+    const hasClients = all.some((head) => !isVote(head) && !isAdministrators(head));
+    if (hasClients) reading.proposers ??= this.#options.proposers(wait).catch(() => null);
+    const proposers = hasClients ? await reading.proposers : [];
+    // Without the list, a withdrawal could go unnoticed, so this member must not count.
+    if (proposers === null) return UNCHECKED;
+    const clients = new Set(proposers.map(({ signKey }) => latin1(signKey)));
     const heads = withinQuota(all, nowMs).filter(
-      (head) => administrators.has(latin1(head.administrator)) && nowMs <= head.notAfterMs + BALLOT_KEPT_MS,
+      (head) =>
+        (isAdministrators(head) || (!isVote(head) && clients.has(latin1(head.administrator)))) &&
+        nowMs <= head.notAfterMs + BALLOT_KEPT_MS,
     );
     return heads.every((head) => this.#isGenuine(head, reading)) ? heads : FALSE_BALLOT;
   }

@@ -54,7 +54,7 @@ const schema = z.strictObject({
   clusterId: keySchema,
   id: keySchema,
   names: atMost(NAMES_MAX).pipe(z.record(keySchema, z.string().refine(isName, "is not a valid name"))),
-  ballots: atMost(ADMINISTRATORS_MAX).pipe(z.array(lines)),
+  ballots: atMost(ADMINISTRATORS_MAX + 1).pipe(z.array(lines)),
   views: lines,
 });
 
@@ -63,7 +63,7 @@ export interface ProposalFile {
   readonly id: string;
   readonly proposal: Proposal;
   readonly chain: ViewChain;
-  /** At most one for each administrator of the newest view. */
+  /** At most one for each administrator of the newest view. Without an approval, a submission carries the proposal. */
   readonly ballots: readonly Ballot[];
   readonly approvers: readonly Uint8Array[];
   /** Unverified names, by key or client id in hex. */
@@ -103,7 +103,11 @@ export function proposalFileOf(
   const shown = namedKeysOf(crypto, { chain, proposal: tally.proposal });
   const own = new Map([...names].filter(([key]) => shown.has(key)));
   const { id, proposal, approvals, rejections } = tally;
-  return withBallots({ id: hex(id), proposal, chain, names: own }, [...approvals, ...rejections]);
+  return withBallots({ id: hex(id), proposal, chain, names: own }, [
+    ...approvals,
+    ...rejections,
+    ...(approvals.length === 0 ? tally.submissions.slice(0, 1) : []),
+  ]);
 }
 
 function withBallots(file: Pick<ProposalFile, "id" | "proposal" | "chain" | "names">, ballots: Ballot[]): ProposalFile {
@@ -176,7 +180,9 @@ export function readProposalFile(
     const ballot = decodeBallot(crypto, bytesIn(text, what));
     if (isRejection(ballot) || !isGenuine(crypto, cluster, ballot)) throw damaged(`${what} is malformed or forged`);
     if (hex(ballot.id) !== file.id) throw damaged(`${what} is for another proposal`);
-    if (!administers(carried.newest, ballot.administrator)) throw damaged(`${what} is not an administrator's`);
+    // A submission is only a carrier here. Its signer cannot be checked offline, so it is never shown or posted.
+    if (ballot.vote !== "submit" && !administers(carried.newest, ballot.administrator))
+      throw damaged(`${what} is not an administrator's`);
     if (tallies.isOfLaterRelease(ballot)) throw invalid("has a step that this release does not support");
     if (ballot.vote === "approve" && !tallies.isSound(ballot)) throw damaged(`${what} does not sign every step`);
     return ballot;

@@ -22,9 +22,9 @@ export interface StepInfo {
   readonly reason: string | null;
 }
 
-/** An administrator that has approved or rejected a proposal. */
+/** An administrator that has approved, rejected or withdrawn a proposal, or a client that has made or withdrawn it. */
 export interface Voter {
-  /** The signing key: 64 hexadecimal digits. */
+  /** The signing key: 64 hexadecimal digits. For a client, its id. */
   readonly key: string;
   readonly name: string | null;
   /** When the ballot was cast, in milliseconds since 1970, as stated by the administrator. */
@@ -42,6 +42,10 @@ export interface ProposalInfo {
   readonly approvals: readonly Voter[];
   /** Rejections are advisory: they do not block the proposal. */
   readonly rejections: readonly Voter[];
+  /** The client that has made the proposal, which is no approval. Null if an administrator has made it. */
+  readonly client: Voter | null;
+  /** If there are any, approving or finishing the proposal needs `force`. */
+  readonly withdrawals: readonly Voter[];
   /** The number of approvals currently required. */
   readonly needed: number;
   /** The state of each step, in the order of `review.steps`. */

@@ -4,14 +4,17 @@ import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
 import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import type { Ballot } from "../../protocol/governance/ballot.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { type Ballot, isVote } from "../../protocol/governance/ballot.ts";
 import { type Proposal, proposalId, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
+import { type Proposer, proposerWith } from "../../protocol/governance/proposers.ts";
 import { administers } from "../../protocol/ordering/view.ts";
 import { type AbsenceSources, warningsBefore } from "../reads/absence.ts";
 import { asUnknown, readPresent } from "../reads/read-present.ts";
 import type { GovernanceReads, Outcome } from "../reads/reads.ts";
 import type { Present } from "../review/present.ts";
 import { type Finding, type ReviewContext, reviewOf } from "../review/review.ts";
+import { type Advice, withAdvice } from "./advice.ts";
 import type { BallotBox } from "./ballot-box.ts";
 import { readDoom } from "./doomed-steps.ts";
 import { executableSteps, isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
@@ -72,6 +75,7 @@ export class Survey {
   readonly #sources: Sources;
   readonly #ballots: readonly Ballot[];
   readonly #steps: ReadonlyMap<string, readonly StepInfo[]>;
+  readonly #proposers: readonly Proposer[];
   readonly names: ReadonlyMap<string, string>;
   readonly level: number;
   /** The highest number of an executed statement. */
@@ -87,12 +91,14 @@ export class Survey {
     sources: Sources,
     found: Pick<Survey, "names" | "level" | "highest" | "tallies"> & {
       ballots: readonly Ballot[];
+      proposers: readonly Proposer[];
       steps: StepInfo[][];
     },
   ) {
     this.#sources = sources;
     this.#ballots = found.ballots;
     this.#steps = new Map(found.tallies.map(({ id }, index) => [id, found.steps[index] ?? []]));
+    this.#proposers = found.proposers;
     this.names = found.names;
     this.level = found.level;
     this.highest = found.highest;
@@ -105,7 +111,12 @@ export class Survey {
     const ballots = await sources.box.read(wait);
     const tallies = sources.tallies.all(sources.session.chain.newest, ballots);
     const proposals = tallies.map(({ proposal }) => proposal);
-    return new Survey(sources, { names, ballots, tallies, ...(await progressOf(sources, proposals, wait)) });
+    const hasClients = ballots.some((ballot) => !isVote(ballot));
+    const [progress, proposers] = await Promise.all([
+      progressOf(sources, proposals, wait),
+      hasClients ? sources.reads.proposers(wait) : [],
+    ]);
+    return new Survey(sources, { names, ballots, tallies, proposers, ...progress });
   }
 
   /** Finds a proposal and verifies all its signatures. @throws QuorateError INVALID_ARGUMENT */
@@ -133,7 +144,8 @@ export class Survey {
       { ...wait, timeoutMs },
     ).catch((error: unknown) => {
       if (required) throw error;
-      return asUnknown(error);
+      // A client that proposes may not read the others' rights. It approves nothing, so an overview is enough.
+      return error instanceof QuorateError && error.code === "NOT_PERMITTED" ? undefined : asUnknown(error);
     });
   }
 
@@ -150,7 +162,9 @@ export class Survey {
   /** `rivals: false` skips the slow comparison with all other proposals. */
   reviewContext({ rivals } = { rivals: true }): ReviewContext {
     const { crypto, session } = this.#sources;
+    // Nobody has signed the steps of a mere submission, so a client cannot add risks to other proposals.
     const pending = (rivals ? this.tallies : [])
+      .filter(({ approvals }) => approvals.length > 0)
       .filter((tally) => executableSteps(tally.proposal, this.stepsOf(tally), session.clusterMs).length > 0)
       .map((tally) => ({
         id: hex(tally.id),
@@ -175,6 +189,7 @@ export class Survey {
     const context = this.reviewContext({ rivals: rivals && isOpen(state) });
     const done = steps.map(({ state }) => state === "done");
     const review = reviewOf(tally.proposal, { ...context, done, isOverview: this.present === undefined });
+    const advice = this.adviceOn(tally);
     const left = executableSteps(tally.proposal, steps, context.nowMs);
     const text = `until ${timeText(review.notAfterMs)}, these steps can still be executed by anyone who collects enough signatures, including those already given: ${left.join(", ")}`;
     const warnings = left.length > 0 ? [{ code: "STILL_EXECUTABLE", text }] : [];
@@ -182,22 +197,31 @@ export class Survey {
       id: hex(tally.id),
       ...state,
       approvals: this.#voters(tally.approvals),
-      rejections: this.#voters(tally.rejections),
+      ...advice,
+      client: tally.submissions.map((ballot) => this.#signerOf(ballot))[0] ?? null,
       needed: this.#sources.session.chain.newest.administratorThreshold,
       steps,
       // Other findings matter only while the proposal is open.
       review: isOpen(state)
-        ? review
+        ? withAdvice(review, advice)
         : { ...review, refusals: [], risks: [], warnings, effects: [], mainEffects: [], keysToConfirm: [] },
     };
+  }
+
+  adviceOn({ rejections, withdrawals }: Tally): Advice {
+    return { rejections: this.#voters(rejections), withdrawals: withdrawals.map((ballot) => this.#signerOf(ballot)) };
+  }
+
+  /** A client's name belongs to its id, and not to the key that signs. */
+  #signerOf({ administrator, castMs, vote }: Ballot): Voter {
+    const isClient = vote === "submit" || !administers(this.#sources.session.chain.newest, administrator);
+    const key = hex((isClient ? proposerWith(this.#proposers, administrator)?.id : null) ?? administrator);
+    return { key, name: this.names.get(key) ?? null, castMs };
   }
 
   #voters(ballots: readonly Ballot[]): Voter[] {
     return ballots
       .filter(({ administrator }) => administers(this.#sources.session.chain.newest, administrator))
-      .map(({ administrator, castMs }) => {
-        const key = hex(administrator);
-        return { key, name: this.names.get(key) ?? null, castMs };
-      });
+      .map((ballot) => this.#signerOf(ballot));
   }
 }

@@ -4,12 +4,19 @@
  * Guarantees:
  * 1. Only the administrators of the given view count, each once. An approval outweighs its administrator's rejection.
  * 2. A ballot whose content is not the proposal that its id names is ignored.
+ * 3. Submissions and withdrawals are no votes. The caller must have checked their signers' rights.
  */
 
-import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type Approval, approvalIn, type Ballot, signsEveryStep } from "../../protocol/governance/ballot.ts";
+import {
+  type Approval,
+  approvalIn,
+  type Ballot,
+  proposerTimeMs,
+  signsEveryStep,
+} from "../../protocol/governance/ballot.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import type { SignedStatement, Statement } from "../../protocol/ordering/administration.ts";
 import { administers, type View } from "../../protocol/ordering/view.ts";
@@ -22,6 +29,18 @@ export interface Tally {
   readonly proposal: Proposal;
   readonly approvals: readonly Ballot[];
   readonly rejections: readonly Ballot[];
+  /** The clients' ballots that carry the proposal. */
+  readonly submissions: readonly Ballot[];
+  readonly withdrawals: readonly Ballot[];
+}
+
+/** Whether this key has made the proposal (protocol section 11, "Withdrawals"). */
+export function isProposedBy({ proposal, approvals, submissions }: Tally, key: Uint8Array): boolean {
+  const marked = [...submissions, ...approvals.filter(({ castMs }) => castMs === proposerTimeMs(proposal))];
+  // Release 0.9.0 does not mark the proposer's approval.
+  return (marked.length > 0 ? marked : approvals.slice(0, 1)).some(({ administrator }) =>
+    sameBytes(administrator, key),
+  );
 }
 
 /** A change with its signatures. */
@@ -63,7 +82,10 @@ export class Tallies {
       .sort((a, b) => a.proposal.number - b.proposal.number || (a.id < b.id ? -1 : 1));
   }
 
-  /** Tallies one proposal's ballots, counting only approvals that sign every step. Null if there are none. */
+  /**
+   * Tallies one proposal's ballots, counting only approvals that sign every step. Null if there is neither one nor a
+   * submission.
+   */
   verified(view: View, ballots: readonly Ballot[]): Tally | null {
     return this.#tally(view, ballots, (ballot) => this.isSound(ballot));
   }
@@ -90,7 +112,7 @@ export class Tallies {
       const message = `proposal ${prefix} has a step that this release does not support; install the proposer's release`;
       throw new QuorateError("INVALID_ARGUMENT", message, { reason: "UNKNOWN_STEP" });
     }
-    const message = `there is no proposal ${prefix}; it may have expired, or its approvers are no longer administrators (kv proposal list)`;
+    const message = `there is no proposal ${prefix}; it may have expired, or its proposer and approvers have lost their rights (kv proposal list)`;
     throw new QuorateError("INVALID_ARGUMENT", message, { reason: "NOT_FOUND" });
   }
 
@@ -146,10 +168,16 @@ export class Tallies {
         return ballot.vote === vote && !voted.has(voter) && valid(ballot) && voted.add(voter);
       });
     const approvals = firstOf("approve", (ballot) => !isRejection(this.#contentOf(ballot)) && counts(ballot));
-    const [first] = approvals;
+    const others = (vote: Ballot["vote"]): Ballot[] => {
+      const found = ballots.filter((ballot) => ballot.vote === vote).sort((a, b) => b.castMs - a.castMs);
+      return [...new Map(found.map((ballot) => [latin1(ballot.administrator), ballot])).values()].reverse();
+    };
+    const submissions = others("submit").filter((ballot) => !isRejection(this.#contentOf(ballot)));
+    const first = approvals[0] ?? submissions[0];
     if (!first) return null;
     const { proposal } = this.#contentOf(first) as Approval;
-    return { id: first.id, proposal, approvals, rejections: firstOf("reject", () => true) };
+    const rejections = firstOf("reject", () => true);
+    return { id: first.id, proposal, approvals, rejections, submissions, withdrawals: others("withdraw") };
   }
 
   #contentOf(ballot: Ballot): Approval | Rejection {

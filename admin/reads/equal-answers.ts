@@ -38,6 +38,8 @@ export interface Asking {
 
 export interface PollOptions<P> extends WaitOptions {
   readonly bytesMax?: number;
+  /** The page of a member whose release lacks this read. */
+  readonly ifUnknown?: P;
   /** Combines different pages, if it can. What `confirming` of them say is true. */
   readonly settle?: (pages: readonly P[], confirming: number) => P | undefined;
 }
@@ -50,7 +52,7 @@ interface PageVote<P> {
   readonly instance: number;
 }
 
-type Vote<P> = PageVote<P> | { readonly type: "forbidden" | "newer" | "none"; readonly problem: string };
+type Vote<P> = PageVote<P> | { readonly type: "forbidden" | "newer" | "old" | "none"; readonly problem: string };
 
 /** @throws QuorateError NOT_PERMITTED, QUORUM_UNAVAILABLE, ABORTED */
 export function equalAnswer<Q, P>(asking: Asking, read: Read<Q, P>, question: Q, wait: PollOptions<P>): Promise<P> {
@@ -170,8 +172,22 @@ class Poll<Q, P> {
     const recent = this.#recent();
     const agreed = recent.find((each) => countEqual(recent, each) >= view.quorum);
     if (agreed) this.#accept(agreed.page);
+    else if (this.#isUnknown(recent)) this.#acceptUnknown();
     else if (this.#count("forbidden") >= view.quorum) this.#fail(forbidden());
     else if (isFirst && this.#firstInstances.size === view.quorum) this.#askLagging();
+  }
+
+  /** Whether the members that lack the read complete a quorum for `ifUnknown`. */
+  #isUnknown(pages: readonly PageVote<P>[]): boolean {
+    const { ifUnknown: page } = this.#wait;
+    if (page === undefined) return false;
+    const bytes = latin1(encoded(this.#read.answer, { view: this.#view.id, page }));
+    return this.#count("old") + pages.filter((each) => each.bytes === bytes).length >= this.#view.quorum;
+  }
+
+  #acceptUnknown(): void {
+    this.#end();
+    this.#caller.resolve(this.#wait.ifUnknown as P);
   }
 
   /** Under load, first answers rarely have one instance. The members have usually caught up by now, so do not pause. */
@@ -198,7 +214,7 @@ class Poll<Q, P> {
       return { type: cause === "refused" ? "forbidden" : "none", problem };
     }
     if (answer.status === 403) return { type: "forbidden", problem: "refuses this key" };
-    if (answer.status === 404) return { type: "none", problem: "runs a release that is too old" };
+    if (answer.status === 404) return { type: "old", problem: "runs a release that is too old" };
     if (answer.status === 503) return { type: "none", problem: "is not ready" };
     const body = answer.status === 200 ? decoded(() => this.#decode(answer.body)) : null;
     if (body === null || isRejection(body)) return { type: "none", problem: "sent an unexpected response" };

@@ -12,6 +12,7 @@ import { bytesOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { PROPOSERS_READ, type Proposer } from "../../protocol/governance/proposers.ts";
 import {
   PRESENT_READ,
   type PresentPage,
@@ -36,7 +37,7 @@ import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import type { Access } from "../review/access-state.ts";
 import { AccessReads } from "./access-reads.ts";
 import { type Asking, equalAnswer } from "./equal-answers.ts";
-import { type SettledPresent, settlePresent, settleUsage } from "./settling.ts";
+import { type SettledPresent, settlePresent, settleProposers, settleUsage } from "./settling.ts";
 
 const LOG_ENTRIES = 100;
 const UNNUMBERED = new Set<Statement["type"]>(["reconfigure", "invite", "list"]);
@@ -116,6 +117,12 @@ export class GovernanceReads {
     const settle = (pages: readonly PresentPage[], confirming: number): SettledPresent | undefined =>
       settlePresent(question, pages, confirming);
     return equalAnswer(this.#options, PRESENT_READ, question, { ...this.#waitOf(options), settle });
+  }
+
+  /** The clients that may propose. A key that may not read everything gets only itself, if it is one. */
+  proposers(options: CallOptions = {}): Promise<Proposer[]> {
+    const wait = { ...this.#waitOf(options), settle: settleProposers, ifUnknown: [] };
+    return equalAnswer<object, Proposer[]>(this.#options, PROPOSERS_READ, {}, wait);
   }
 
   usage(question: UsageQuestion, options: CallOptions = {}): Promise<UsagePage> {

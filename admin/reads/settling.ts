@@ -7,6 +7,7 @@
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import type { Naming } from "../../protocol/governance/names.ts";
+import type { Proposer } from "../../protocol/governance/proposers.ts";
 import type { ManagedClient, PresentPage, PresentQuestion } from "../../protocol/governance/reads.ts";
 import { HISTORY_CUTS, type UsagePage } from "../../protocol/governance/usage-read.ts";
 import { keysIn, type PresentRange } from "../review/access-state.ts";
@@ -48,6 +49,11 @@ export function settleNames(party: string, pages: readonly Naming[][], confirmin
   return versionsIn(pages, ({ key }) => key, confirming).map(
     (versions) => confirmed(versions, confirming) ?? { key: (versions[0] as Naming).key, name: `${party}/?` },
   );
+}
+
+/** A client whose prefixes keep changing is left out, so a party can hide only its own proposals. */
+export function settleProposers(pages: readonly Proposer[][], confirming: number): Proposer[] {
+  return versionsIn(pages, ({ id }) => id, confirming).flatMap((versions) => confirmed(versions, confirming) ?? []);
 }
 
 /** A client whose rights keep changing gets the most that it can have: all of its parent's. */

@@ -31,6 +31,12 @@ export const STILL_COMPLETABLE = "STILL_COMPLETABLE";
 /** A proposal file has other names than its proofs or the cluster. */
 export const NAMES_DIFFER = "NAMES_DIFFER";
 
+/** The proposer has withdrawn the proposal. */
+export const WITHDRAWN = "WITHDRAWN";
+
+/** An administrator has rejected the proposal. */
+export const REJECTED = "REJECTED";
+
 /**
  * The findings that need `force`: the change can stop the cluster, delete history that it does not name, or shift
  * control or access in a way that is not its purpose or could not be checked. The others are warnings: they describe
@@ -47,6 +53,7 @@ const RISKS = new Set([
     "HISTORY_UNKNOWN",
     NAMES_DIFFER,
     "HOLDERS_UNKNOWN",
+    WITHDRAWN,
   ],
 ]);
 

@@ -4,18 +4,28 @@ import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
+import {
+  type Ballot,
+  type Caster,
+  castApproval,
+  castRejection,
+  isVote,
+  proposerTimeMs,
+} from "../../protocol/governance/ballot.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { Proposal } from "../../protocol/governance/proposal.ts";
+import { withdrawalFindings } from "../ballots/advice.ts";
 import { isOpen } from "../ballots/progress.ts";
 import { approvalBy, castIn, listMisnamedKeys, readProposalFile, requireSeat } from "../ballots/proposal-file.ts";
 import type { FinishOptions, ProposalInfo } from "../ballots/proposal-info.ts";
 import { Survey } from "../ballots/survey.ts";
 import { idPrefix, type Tally } from "../ballots/tally.ts";
-import { NAMES_DIFFER } from "../review/finding.ts";
+import { NAMES_DIFFER, WITHDRAWN } from "../review/finding.ts";
+import { requireApprovable } from "../review/review.ts";
 import { awaitJointCompactions } from "./compaction.ts";
 import { closed } from "./finish.ts";
 import type { ChangeSource, Route, SignOptions, SurveyedDraft } from "./route.ts";
+import { ownProposer, submit } from "./submission.ts";
 
 export interface BallotOptions extends SignOptions {
   readonly timeoutMs: number;
@@ -37,17 +47,20 @@ export async function findProposal(
 }
 
 export async function propose(route: Route, change: ChangeSource, options: BallotOptions): Promise<ProposalInfo> {
+  const client = await ownProposer(route, options);
+  if (client) return await submit(route, client, change, options);
   requireSeats(route);
   const decides = route.voters.length >= route.view.administratorThreshold;
   const draft = await route.build(change, options);
   const { survey } = draft;
   const textOf = ({ steps }: Proposal): string => steps.map(({ type, body }) => type + hex(body)).join();
-  const isOwn = (tally: Tally): boolean => route.voters.every((key) => approvalBy(tally.approvals, key));
+  const isOwn = (tally: Tally): boolean =>
+    tally.withdrawals.length === 0 && route.voters.every((key) => approvalBy(tally.approvals, key));
   for (const tally of options.reuses && survey ? survey.tallies.filter(isOwn) : []) {
     if (survey && textOf(tally.proposal) === textOf(draft.proposal) && isOpen(survey.stateOf(tally)))
       return await post(route, hex(tally.id), [], options, { seen: survey });
   }
-  return await approveDraft(route, draft, options, { decides, own: [] });
+  return await approveDraft(route, draft, options, { decides, own: [], castMs: proposerTimeMs(draft.proposal) });
 }
 
 export async function approve(route: Route, id: string, options: BallotOptions): Promise<ProposalInfo> {
@@ -100,7 +113,7 @@ export async function importFile(
   const text = `the file has other names than the cluster for ${keys.join(", ")}, so its signers may have been misled`;
   const risks = [...(keys.length > 0 ? [{ code: NAMES_DIFFER, text }] : []), ...draft.review.risks];
   await route.consent({ ...draft, review: { ...draft.review, risks } }, options, { decides: false });
-  return await post(route, id, ballots, { ...options, shown: risks }, { carried: true });
+  return await post(route, id, ballots.filter(isVote), { ...options, shown: risks }, { carried: true });
 }
 
 export async function finishTally(
@@ -113,6 +126,12 @@ export async function finishTally(
     return survey.infoOf(tally);
   }
   requireOpen(survey, tally);
+  // `force` does not accept a withdrawal that came after the review.
+  const isShown = options.shown?.some(({ code }) => code === WITHDRAWN) ?? true;
+  requireApprovable(
+    { refusals: [], risks: withdrawalFindings(survey.adviceOn(tally)) },
+    { force: options.force && isShown },
+  );
   const steps = await route.finish(
     route.parts.tallies.approved(tally),
     { survey, states: survey.stepsOf(tally) },
@@ -128,10 +147,12 @@ async function approveDraft(
   route: Route,
   draft: SurveyedDraft,
   options: BallotOptions,
-  { decides, own }: { readonly decides: boolean; readonly own: readonly Ballot[] },
+  { decides, own, castMs }: { readonly decides: boolean; readonly own: readonly Ballot[]; readonly castMs?: number },
 ): Promise<ProposalInfo> {
   await route.consent(draft, options, { decides });
-  const ballots = await cast(route, options, (by) => castApproval(route.parts.crypto, draft.proposal, by), own);
+  const approval = (by: Caster): Ballot =>
+    castApproval(route.parts.crypto, draft.proposal, { ...by, nowMs: castMs ?? by.nowMs });
+  const ballots = await cast(route, options, approval, own);
   return await post(route, draft.review.id, ballots, { ...options, shown: draft.review.risks }, { seen: draft.survey });
 }
 

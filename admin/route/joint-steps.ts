@@ -61,7 +61,11 @@ const scope = new Scope(TEXT_OR_BYTES);
  * Without `present`, no comparisons are added.
  * @throws QuorateError INVALID_ARGUMENT, KEY_EMPTY, KEY_TOO_LARGE, TXN_TOO_LARGE
  */
-export function jointStep(change: JointChange, present?: Present | null, level: number = SINCE.rules): Step {
+export function jointStep(
+  change: JointChange,
+  present?: Pick<Present, "of" | "rulePrefixes"> | null,
+  level: number = SINCE.rules,
+): Step {
   if (change.type === "compact") return encodeStep("apply", { type: "compact", revision: Number(change.revision) });
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];

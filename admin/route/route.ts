@@ -16,9 +16,11 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { roughDurationText, TIME_AHEAD_MS_MAX } from "../../protocol/base/time-ahead.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { PROPOSAL_VALID_MS_MAX, type Proposal, type Step } from "../../protocol/governance/proposal.ts";
+import type { Proposer } from "../../protocol/governance/proposers.ts";
 import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
 import type { SignedStatement } from "../../protocol/ordering/administration.ts";
 import { administers, type View } from "../../protocol/ordering/view.ts";
+import { withAdvice } from "../ballots/advice.ts";
 import { BallotBox } from "../ballots/ballot-box.ts";
 import { isOpen, remaining, stateOf, WAITING } from "../ballots/progress.ts";
 import type { FinishOptions, ProposeOptions, StepInfo } from "../ballots/proposal-info.ts";
@@ -111,10 +113,12 @@ export class Route {
     this.#isOpenCluster = options.cluster.clients === "open";
     this.#timeoutMs = timeoutMs;
     this.#requests = requests;
+    const reads = new GovernanceReads({ crypto, clock, members: found, session, timeoutMs });
+    const proposers = (wait: WaitOptions): Promise<Proposer[]> => reads.proposers(wait);
     this.parts = {
       ...{ crypto, clock, session, members, known, statusTimeoutMs, anyPort },
-      box: new BallotBox({ crypto, clock, members: found, view: () => reachedView(known()), nowMs }),
-      reads: new GovernanceReads({ crypto, clock, members: found, session, timeoutMs }),
+      box: new BallotBox({ crypto, clock, members: found, view: () => reachedView(known()), nowMs, proposers }),
+      reads,
       tallies: new Tallies(crypto, cluster),
       submit: (signed, wait) => submitStatement(session, signed, wait),
     };
@@ -300,7 +304,9 @@ export class Route {
   }
 
   #draftOf(survey: Survey, proposal: Proposal, states: readonly StepInfo[]): SurveyedDraft {
-    const found = reviewOf(proposal, { ...survey.reviewContext(), done: states.map(({ state }) => state === "done") });
+    const plain = reviewOf(proposal, { ...survey.reviewContext(), done: states.map(({ state }) => state === "done") });
+    const tally = survey.tallies.find(({ id }) => hex(id) === plain.id);
+    const found = tally ? withAdvice(plain, survey.adviceOn(tally)) : plain;
     const steps = remaining(proposal, states);
     const own = this.#endsAccess(survey, steps.at(-1)?.type === "revoke" ? steps : steps.slice(0, -1));
     const review = own ? { ...found, warnings: [...found.warnings, OWN_REVOCATION] } : found;

@@ -2,10 +2,12 @@
  * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers come from
  * the store's stamps, as in receipts. At levels without stamps, they come from the batches.
  */
+
 import { type Digest, latin1, ownCopyOf, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import { decodeAddedGrant } from "../../protocol/governance/added-clients.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   decodeAdministrationResult,
@@ -13,7 +15,6 @@ import {
   statementDigest,
 } from "../../protocol/ordering/administration.ts";
 import type { Batch } from "../../protocol/ordering/batch.ts";
-import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { decodeStoreCommand, encodeStoreResult, type StoreCommand } from "../../protocol/store/store-commands.ts";
 import { statementOf } from "../../server/service/administration/administration.ts";
@@ -132,7 +133,7 @@ export class Replay {
       const push = (type: AuditedClient["type"], client: Digest) => audited.push({ type, client, sender, ...placed() });
       if (command.type === "revokeClient") push("revoke-client", latin1(command.client));
       if (command.type !== "addClient") return;
-      push("add-client", clientIdOf(this.#options.crypto, publicKeysFrom(decodeGrant(command.grant).keys)));
+      push("add-client", clientIdOf(this.#options.crypto, publicKeysFrom(decodeAddedGrant(command.grant).keys)));
     };
     this.#onChange = (change) => {
       const { key, revision, version } = change;

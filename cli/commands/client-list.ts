@@ -11,6 +11,8 @@ import { ADMIN_KEY_OPTION, administratorFiles } from "../view/administrators.ts"
 
 interface NamedList extends ClientList {
   readonly names: ReadonlyMap<string, string>;
+  /** The prefixes under which clients may propose, by id. */
+  readonly proposing: ReadonlyMap<string, readonly Uint8Array[]>;
 }
 
 export function listCommand(io: Io): Command {
@@ -24,7 +26,7 @@ export function listCommand(io: Io): Command {
           "One administrator key is enough. Without one, the command uses the client key, which must have read access to every key.",
         json:
           '{"open":false,"clients":[{"id","name" or null,"state":"founding"|"granted"|"expired"|"revoked","keys","read","write",' +
-          '"expires","effective":{"party","isMain","parent","read","write","expires"}}],"rules"}; "effective" has the rights in force; prefixes have the same format as in kv client grant',
+          '"expires","effective":{"party","isMain","parent","read","write","expires"}}],"rules"}; "effective" has the rights in force; a client that may propose also has "propose"; prefixes have the same format as in kv client grant',
         examples: ["kv client list", "kv client list -o json"],
       }),
     )
@@ -41,7 +43,9 @@ export function listCommand(io: Io): Command {
 function listOf(invocation: Invocation, adminKey: readonly string[] | undefined): Promise<NamedList> {
   return reading(invocation, { adminKey }, async (governance) => {
     const [list, names] = await Promise.all([governance.clients(), governance.names()]);
-    return { ...list, names };
+    const { route } = governance;
+    const proposers = await route.call({}, (wait) => route.parts.reads.proposers(wait));
+    return { ...list, names, proposing: new Map(proposers.map(({ id, prefixes }) => [hex(id), prefixes])) };
   });
 }
 
@@ -61,7 +65,7 @@ function effectiveJson({ read, write, expiresMs, ...role }: EffectiveRights): ob
   return { ...role, read: read.map(prefixJson), write: write.map(prefixJson), expires: expiryJson(expiresMs) };
 }
 
-function listJson({ open, clients, names, rules }: NamedList): object {
+function listJson({ open, clients, names, rules, proposing }: NamedList): object {
   return {
     open,
     rules: rules?.map((rule) => ({ ...rule, prefix: prefixJson(rule.prefix) })),
@@ -72,6 +76,7 @@ function listJson({ open, clients, names, rules }: NamedList): object {
       keys: keys && hex(keys),
       read: read.map(prefixJson),
       write: write.map(prefixJson),
+      propose: proposing.get(id)?.map(prefixJson),
       expires: expiryJson(expiresMs),
       effective: effective && effectiveJson(effective),
     })),
@@ -84,7 +89,7 @@ export function prefixCell(prefix: Uint8Array): string {
 }
 
 /** Names and roles come last, and only if there are any, so the other columns keep their positions for scripts. */
-function listTable({ clients, names }: NamedList): string {
+function listTable({ clients, names, proposing }: NamedList): string {
   const shown = (list: ClientRights["read"]): string => (list.length === 0 ? "-" : list.map(prefixCell).join(" "));
   const named = clients.some(({ id }) => names.has(id));
   const hasParties = clients.some(({ effective }) => effective?.party);
@@ -101,10 +106,20 @@ function listTable({ clients, names }: NamedList): string {
       expires,
       ...(named ? [names.get(id) ?? "-"] : []),
       ...(hasParties ? [role] : []),
+      ...(proposing.size > 0 ? [shown(proposing.get(id) ?? [])] : []),
     ];
   });
   return tableText(
-    ["ID", "STATE", "READ", "WRITE", "EXPIRES", ...(named ? ["NAME"] : []), ...(hasParties ? ["ROLE"] : [])],
+    [
+      "ID",
+      "STATE",
+      "READ",
+      "WRITE",
+      "EXPIRES",
+      ...(named ? ["NAME"] : []),
+      ...(hasParties ? ["ROLE"] : []),
+      ...(proposing.size > 0 ? ["PROPOSE"] : []),
+    ],
     rows,
   );
 }

@@ -41,6 +41,7 @@ interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
   readonly readHex?: readonly Uint8Array[];
   readonly write?: readonly string[];
   readonly writeHex?: readonly Uint8Array[];
+  readonly mayPropose?: readonly string[];
   readonly readAll?: true;
   readonly writeAll?: true;
   readonly expires?: number;
@@ -99,24 +100,42 @@ function prefixesOf(
   return { read, write };
 }
 
+/** @throws CommandExit (usage) */
+function proposedPrefixesOf(options: GrantCommandOptions): Uint8Array[] {
+  if (!options.base64) refuseStars([options.mayPropose], "use --base64");
+  const prefixes = (options.mayPropose ?? []).map((text) => argumentIn(text, options, "--may-propose"));
+  if (prefixes.some((prefix) => prefix.length === 0))
+    throw usageError("a prefix of --may-propose is empty; is a variable not set?");
+  return prefixes;
+}
+
 function addCommand(io: Io): Command {
   return withRights(new Command("add"))
     .description("add a client to your party without administrator approval; its rights cannot exceed yours")
     .argument("<file>", "the new client's key file; it is created if it does not exist")
     .requiredOption("--name <name>", "PARTY/LABEL, with your party", parseName)
+    .addOption(
+      bytesOption("--may-propose <prefix...>", "allow reading keys with this prefix, and proposing changes of them"),
+    )
     .addHelpText(
       ...helpTail({
         notes:
           "Only a party's main client, which has the same name as the party, can add clients. They share its quota and its turn in the\n" +
-          "request queues. Adding the same key again replaces its name and rights.",
+          "request queues. Adding the same key again replaces its name and rights. A client with --may-propose uses --propose without\n" +
+          "an administrator's key; its proposals start with no approval.",
         json: '{"id","name","file"}',
-        examples: ["kv client add shop.key --name alice/shop --read-all --write alice/shop/"],
+        examples: [
+          "kv client add shop.key --name alice/shop --read-all --write alice/shop/",
+          "kv client add ci.key --name alice/ci --may-propose config/",
+        ],
       }),
     )
     .action(async (file: string, options: GrantCommandOptions & { readonly name: string }, command: Command) => {
       const { globals, format } = invocationOf(io, command);
       const { name, expires } = options;
-      const rights = prefixesOf(options);
+      const { read, write } = prefixesOf(options, { mayBeEmpty: options.mayPropose !== undefined });
+      const propose = proposedPrefixesOf(options);
+      const rights = { read: [...read, ...propose], write, propose };
       const { id } = await withKv(globals, io, async (kv) => {
         const expiresMs = expires && (await kv.now()).timeMs + expires;
         return await kv.addClient({ identity: file, name, expiresMs, ...rights });

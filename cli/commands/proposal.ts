@@ -20,14 +20,14 @@ import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 
 const PROPOSAL_JSON =
   '{"id","state":"pending"|"approved"|"partly-done"|"done"|"void"|"expired"|"superseded","reason","approvals":[{"key","name","castMs"}],' +
-  '"rejections","needed":3,"steps":[{"state","reason"}],"review":{"title","note","number","notAfterMs","dropsOldClients",' +
+  '"rejections","withdrawals","client","needed":3,"steps":[{"state","reason"}],"review":{"title","note","number","notAfterMs","dropsOldClients",' +
   '"steps":[{"type","title","fields":[{"label","value"}],"notes","fault"}],"parties","refusals","risks","warnings"}}';
-const FORCE_STOP = ["--force", "submit a change that would stop the cluster"] as const;
+const FORCE_STOP = ["--force", "submit a change that was withdrawn, or would stop the cluster"] as const;
 const AS_SHOW = "the same as kv proposal show";
 
 export function proposalCommand(io: Io): Command {
   return new Command("proposal")
-    .description("review, approve and finish changes proposed by administrators")
+    .description("review, approve and finish proposed changes")
     .addHelpText(
       ...helpTail({
         notes:
@@ -40,6 +40,7 @@ export function proposalCommand(io: Io): Command {
     .addCommand(showCommand(io))
     .addCommand(approveCommand(io))
     .addCommand(rejectCommand(io))
+    .addCommand(withdrawCommand(io))
     .addCommand(finishCommand(io))
     .addCommand(logCommand(io))
     .addCommand(exportCommand(io))
@@ -155,6 +156,27 @@ function rejectCommand(io: Io): Command {
             : [...standingLines(info), next, ...withheldLines(info)],
         ),
       );
+    });
+}
+
+function withdrawCommand(io: Io): Command {
+  return new Command("withdraw")
+    .description("tell the administrators that you no longer want a proposal that you made")
+    .addArgument(idArgument())
+    .option(...VALUES_OPTION)
+    .option(...ADMIN_KEY_OPTION)
+    .addHelpText(
+      ...helpTail({
+        notes:
+          "Use the key that made the proposal; for a client's, that is --identity. A withdrawal cannot be undone. It is advisory: the\n" +
+          "approvals stay valid, but approving or finishing the proposal then needs --force.",
+        json: AS_SHOW,
+        examples: ["kv proposal withdraw 7f3a"],
+      }),
+    )
+    .action(async (id: string, options: ProposeOptions, command: Command) => {
+      const { withdrawProposal } = await import("../proposal/voting.ts");
+      await withdrawProposal({ ...invocationOf(io, command), options }, id);
     });
 }
 

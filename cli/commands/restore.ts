@@ -16,7 +16,7 @@ import { bytesOption } from "../input/key-arguments.ts";
 import { argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
-import { proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
+import { proposes, withJointOptions } from "../proposal/joint.ts";
 import type { RestoreOptions } from "../restore/restoring.ts";
 import { EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -80,6 +80,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
           "their space; if one of its keys changes meanwhile, the command stops with exit code 4 and can be run again.\n" +
           "A key .kv-types in each folder of a configuration keeps the types of its settings.\n" +
           "--propose makes the changes as one joint write. It proposes nothing without changes, or if your proposal for them is pending.\n" +
+          "It withdraws your other proposals under the prefix, also if there are no changes.\n" +
           "It refuses an export or dump that lacks lines, covers less than the prefix or mixes states (exit code 2). Deletions need\n" +
           "--delete-missing if a file lacks the marks of kv export, if a configuration shares no setting with the prefix or comes from\n" +
           "a pipe that ends inside a line, and if the prefix had no keys at the revision. It refuses a configuration without settings\n" +
@@ -144,9 +145,8 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
           throw usageError(`${lack}${what}${loss}; nothing was changed${todo}`);
         }
         const propose = async (change: JointChange | null): Promise<void> => {
-          const { warnOfRivals } = await import("../restore/rivals.ts");
-          await warnOfRivals({ ...invocationOf(io, command), options }, prefix, change);
-          if (change) await submitJoint(io, command, change, { reuses: true });
+          const { proposeDeploy } = await import("../restore/rivals.ts");
+          await proposeDeploy({ ...invocationOf(io, command), options }, prefix, change);
         };
         const changes = await restore(kv, { io, format, prefix, source: earlier, options, propose });
         if (options.exitCode && changes > 0) end(EXIT.NOT_FOUND);

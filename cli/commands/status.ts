@@ -232,7 +232,7 @@ async function openProposals(invocation: Invocation, timeoutMs: number): Promise
   const all = await reading(invocation, {}, (governance) => governance.list({ signal })).catch((error: unknown) => {
     if (!(error instanceof QuorateError)) throw error;
   });
-  const open = all?.filter(isOpen);
+  const open = all?.filter((info) => isOpen(info) && info.withdrawals.length === 0);
   return open?.map((p) => ({ id: p.id, title: p.review.title, approvals: p.approvals.length, needed: p.needed }));
 }
 

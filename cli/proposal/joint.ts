@@ -29,9 +29,8 @@ export function proposes(options: JointOptions & { readonly receipt?: string }):
   throw usageError("--admin-key, --valid-for and --no-compare can be used only with --propose");
 }
 
-/** With `reuses`, a pending proposal of the same keys for the same change is shown instead of a new one. */
-export function submitJoint(io: Io, command: Command, change: JointChange, { reuses = false } = {}): Promise<void> {
-  const options = { ...command.opts<JointOptions>(), reuses };
+export function submitJoint(io: Io, command: Command, change: JointChange): Promise<void> {
+  const options = command.opts<JointOptions>();
   const whole = change.type === "compact" ? change : { compare: options.compare, ...change };
   return submitChange(invocationOf(io, command), options, {
     change: whole,

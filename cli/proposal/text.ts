@@ -1,13 +1,13 @@
 /** Formats proposals, and the next steps for the user or the other parties. */
 
+import { votersText } from "../../admin/ballots/advice.ts";
 import { isOpen } from "../../admin/ballots/progress.ts";
-import type { ProposalInfo, Voter } from "../../admin/ballots/proposal-info.ts";
+import type { ProposalInfo } from "../../admin/ballots/proposal-info.ts";
 import { isAbridged } from "../../admin/review/effects/phrases.ts";
 import { isStandard } from "../../admin/review/finding.ts";
 import { type Finding, type Review, reviewLines } from "../../admin/review/review.ts";
 import { SHORT_ID_DIGITS, withheldText } from "../../admin/review/rivals.ts";
 import { changeLines, screenLines } from "../../admin/review/screen.ts";
-import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { writeOut, writeVerbatim } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";
@@ -70,8 +70,6 @@ export function shortId(id: string, others: readonly string[] = []): string {
   return others.some((other) => other !== id && other.startsWith(short)) ? id : short;
 }
 
-const votersText = (voters: readonly Voter[]): string => voters.map(({ name, key }) => shownName(name, key)).join(", ");
-
 /** For a proposal that gives a seat to new keys, which must be kept even if nobody wants it any more. */
 export function withheldLines(info: ProposalInfo): string[] {
   const { notAfterMs, steps, keysToConfirm = [] } = info.review;
@@ -80,7 +78,8 @@ export function withheldLines(info: ProposalInfo): string[] {
   return [`warning: even if you abandon it, ${withheldText("it", { notAfterMs, named: "its new keys and replicas" })}`];
 }
 
-export function standingLines({ id, state, reason, approvals, rejections, needed, steps }: ProposalInfo): string[] {
+export function standingLines(info: ProposalInfo): string[] {
+  const { id, state, reason, approvals, rejections, withdrawals, client, needed, steps } = info;
   const begun = state !== "done" && steps.some((step) => step.state === "done");
   const stepLines = steps.map((step, index) => {
     return `step ${index + 1} is ${step.state}${step.reason === null ? "" : `: ${printableText(step.reason)}`}`;
@@ -89,9 +88,11 @@ export function standingLines({ id, state, reason, approvals, rejections, needed
     `proposal ${id} is ${state}${reason === null ? "" : `: ${printableText(reason)}`}`,
     // A finished change can alter the threshold or remove an approver, which would make a count misleading.
     !isOpen({ state })
-      ? `approvals of present administrators: ${votersText(approvals)}`
+      ? `approvals of present administrators: ${votersText(approvals) || "none"}`
       : `${approvals.length} of ${needed} approvals${approvals.length > 0 ? `: ${votersText(approvals)}` : ""}`,
     ...(rejections.length > 0 ? [`rejected by: ${votersText(rejections)}`] : []),
+    ...(client ? [`proposed by the client ${votersText([client])}`] : []),
+    ...(withdrawals.length > 0 ? [`withdrawn by: ${votersText(withdrawals)}`] : []),
     ...(begun ? stepLines : []),
   ];
 }
@@ -105,6 +106,8 @@ export function nextLines(invocation: Invocation, info: ProposalInfo): string[] 
     return [
       `it can no longer be finished${review.warnings.length > 0 ? ", but some steps stay executable" : ""}; if the change is still wanted, propose it again`,
     ];
+  if (info.withdrawals.length > 0)
+    return ["it is withdrawn, so approving or finishing it needs --force", ...withheldLines(info)];
   const missing = needed - approvals.length;
   if (missing <= 0)
     return [`to submit its steps, any party can run: ${ownCommand(invocation, `proposal finish ${id}`)}`];
@@ -131,15 +134,21 @@ export function listText(invocation: Invocation, shown: readonly ProposalInfo[],
   if (shown.length === 0)
     return `no proposals are pending; for executed changes, see: ${ownCommand(invocation, "proposal log")}\n`;
   const ids = all.map(({ id }) => id);
-  const rows = shown.map(({ id, state, approvals, rejections, needed, review }) => [
+  const rows = shown.map(({ id, state, approvals, rejections, withdrawals, needed, review }) => [
     shortId(id, ids),
-    state === "pending" && review.refusals.length > 0 ? "invalid" : state,
+    isOpen({ state }) && withdrawals.length > 0
+      ? "withdrawn"
+      : state === "pending" && review.refusals.length > 0
+        ? "invalid"
+        : state,
     review.title,
     timeText(review.notAfterMs).replace(/:\d\d\.\d+Z$/, "Z"),
-    `${!isOpen({ state }) ? "" : `${approvals.length} of ${needed}: `}${votersText(approvals)}${rejections.length > 0 ? `; rejected by ${votersText(rejections)}` : ""}`,
+    `${!isOpen({ state }) ? "" : `${approvals.length} of ${needed}${approvals.length > 0 ? ": " : ""}`}${votersText(approvals)}${rejections.length > 0 ? `; rejected by ${votersText(rejections)}` : ""}`,
   ]);
   const table = tableText(["ID", "STATE", "CHANGE", "VALID UNTIL", "APPROVALS"], rows);
-  const isWanted = shown.some((info) => isOpen(info) && info.approvals.length < info.needed);
+  const isWanted = shown.some(
+    (info) => isOpen(info) && info.withdrawals.length === 0 && info.approvals.length < info.needed,
+  );
   const approving = isWanted ? `; to approve: ${ownCommand(invocation, "proposal approve ID")}` : "";
   return `${table}to see every step: ${ownCommand(invocation, "proposal show ID")}${approving}\n`;
 }

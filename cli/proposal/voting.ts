@@ -2,7 +2,7 @@
 
 import { readProposalFile } from "../../admin/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../admin/ballots/proposal-info.ts";
-import { NAMES_DIFFER } from "../../admin/review/finding.ts";
+import { NAMES_DIFFER, REJECTED } from "../../admin/review/finding.ts";
 import {
   approve,
   type BallotOptions,
@@ -16,6 +16,7 @@ import type { ChangeSource, Route } from "../../admin/route/route.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { administers } from "../../protocol/ordering/view.ts";
 import { APPROVE } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr } from "../terminal/io.ts";
@@ -23,6 +24,7 @@ import { administratorsOf } from "../view/administrators.ts";
 import { type Command, governed, reading } from "./connection.ts";
 import { previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { signedFileBytes } from "./file.ts";
+import { proposingKeys } from "./proposing-keys.ts";
 import { ownCommand, printStanding, screenText, shortId } from "./text.ts";
 
 /** Runs one call of the route, and prints where the proposal stands. */
@@ -31,7 +33,7 @@ async function vote(
   route: Route,
   words: Words,
   run: (options: BallotOptions) => Promise<ProposalInfo>,
-): Promise<void> {
+): Promise<ProposalInfo> {
   const onApproved = ({ approvals, needed }: ProposalInfo): void =>
     writeErr(command.io, `kv: ${approvals.length} of ${needed} approvals; submitting the steps\n`);
   const info = await withDialogue(command, words, (options) => route.call({ ...options, onApproved }, run)).catch(
@@ -53,6 +55,7 @@ async function vote(
     },
   );
   await printStanding(command, info);
+  return info;
 }
 
 const RESUMABLE = ["OWN_REVOCATION", "STOPS_CLUSTER", "STRANDS_CLUSTER"];
@@ -63,17 +66,22 @@ export async function proposeChange(command: Command, change: ChangeSource): Pro
     const { review } = await previewDraft(command, change);
     return await printDryRun(command, { text: screenText(command, review), json: { review } });
   }
-  const keys = await administratorsOf(command, command.options.adminKey);
+  await governed(command, { keys: await proposingKeys(command) }, ({ route }) => proposeOn(command, route, change));
+}
+
+/** Like `proposeChange`, on an open connection and without a dry run. */
+export function proposeOn(command: Command, route: Route, change: ChangeSource): Promise<ProposalInfo> {
+  const approves = route.voters.some(({ signKey }) => administers(route.view, signKey));
   const words: Words = {
     screen: ({ review }) => screenText(command, review),
     asks: ({ proposal: { steps }, view }) =>
       Boolean(command.io.stdin.isTTY) ||
-      (view.administratorThreshold <= keys.length &&
+      (view.administratorThreshold <= route.voters.length &&
         steps.some(({ type }) => type === "reconfigure" || type === "upgrade")),
-    question: "propose and approve this?",
+    question: approves ? "propose and approve this?" : "propose this?",
   };
-  await governed(command, { keys }, ({ route }) =>
-    vote(command, route, words, (options) => propose(route, change, { ...options, reuses: command.options.reuses })),
+  return vote(command, route, words, (options) =>
+    propose(route, change, { ...options, reuses: command.options.reuses }),
   );
 }
 
@@ -94,9 +102,14 @@ export async function approveProposal(command: Command, id: string): Promise<voi
   );
 }
 
+export async function withdrawProposal(command: Command, id: string): Promise<void> {
+  const keys = await proposingKeys(command);
+  await printStanding(command, await governed(command, { keys }, (governance) => governance.withdraw(id)));
+}
+
 /** The approvers have consented already. */
-export function finishProposal(command: Command, id: string): Promise<void> {
-  return reading(command, command.options, ({ route }) =>
+export async function finishProposal(command: Command, id: string): Promise<void> {
+  await reading(command, command.options, ({ route }) =>
     vote(command, route, { screen: () => "" }, async (options) =>
       finishTally(route, await findProposal(route, id, options), options),
     ),
@@ -108,10 +121,13 @@ export async function importProposal(command: Command, name: string): Promise<vo
   // A damaged file is named as such, also while the cluster is unreachable.
   readProposalFile(nodeCrypto, bytes, { name, chain: await knownChain(command.cluster) });
   const showsFields = "kv sign FILE --dry-run --steps";
-  const hasFindings = ({ review: { risks, refusals } }: Draft): boolean => risks.length + refusals.length > 0;
+  const hasFindings = ({ review: { risks, refusals, warnings } }: Draft): boolean =>
+    risks.length + refusals.length > 0 || warnings.some(({ code }) => code === REJECTED);
   const words: Words = {
     screen: (draft) => (hasFindings(draft) ? screenText(command, draft.review, { showsFields }) : ""),
-    asks: ({ review }) => review.risks.some(({ code }) => code === NAMES_DIFFER || command.io.stdin.isTTY),
+    asks: ({ review }) =>
+      review.risks.some(({ code }) => code === NAMES_DIFFER || command.io.stdin.isTTY) ||
+      (command.io.stdin.isTTY === true && review.warnings.some(({ code }) => code === REJECTED)),
     question: "submit the approvals in the file?",
     otherwise: () => "if every signer of the file agrees with this review, add --yes",
   };

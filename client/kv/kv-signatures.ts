@@ -45,7 +45,15 @@ const RECEIPT = optionsOf<ReceiptOptions>(
 );
 
 const ADD_CLIENT = optionsOf<AddClientOptions>(
-  { ...WRITE, identity: is.PATH_OR_DATA, name: is.TEXT, read: PREFIXES, write: PREFIXES, expiresMs: is.INTEGER },
+  {
+    ...WRITE,
+    identity: is.PATH_OR_DATA,
+    name: is.TEXT,
+    read: PREFIXES,
+    write: PREFIXES,
+    propose: PREFIXES,
+    expiresMs: is.INTEGER,
+  },
   { required: ["identity", "name"] },
 );
 

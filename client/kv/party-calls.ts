@@ -3,13 +3,16 @@
 import { bytesOf, concat, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { ADDED_GRANT_BYTES_MAX, KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
-import { consentBytes } from "../../protocol/governance/added-clients.ts";
+import { consentBytes, encodeAddedGrant } from "../../protocol/governance/added-clients.ts";
 import { isName, isPartyName, NAME_RULE } from "../../protocol/governance/names.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import { administers } from "../../protocol/ordering/view.ts";
+import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import { boundOf } from "../base/arguments.ts";
 import { guardAsync } from "../base/entrance.ts";
 import { grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, Deleted, Key, ReadOptions, WriteOptions, Written } from "../base/kv-types.ts";
@@ -100,7 +103,7 @@ export abstract class PartyCalls {
    * again replaces its name and rights. The new client shares this client's quota and request scheduling, and loses any
    * right that this client loses.
    * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, REFUSED (the key is in use, or the party has too many
-   *   clients), KEY_FILE_UNREADABLE, and the errors of `Kv.put`
+   *   clients), KEY_FILE_UNREADABLE, LEVEL_TOO_LOW, and the errors of `Kv.put`
    * @example
    * ```ts
    * const { id } = await kv.addClient({ identity: "shop.key", name: "alice/shop", write: ["alice/shop/"] });
@@ -117,14 +120,26 @@ export abstract class PartyCalls {
       throw invalidArgument(
         "this is an administrator's key, which an application must not get; specify a new key file",
       );
-    const grant = grantBody({ ...options, keys: publicKeysBytes(identity) });
+    const propose = canonicalPrefixes((options.propose ?? []).map((prefix) => latin1(boundOf(prefix))));
+    const grant = encodeAddedGrant(grantBody({ ...options, keys: publicKeysBytes(identity) }), propose);
     if (grant.length > ADDED_GRANT_BYTES_MAX)
       throw invalidArgument(
         `the rights of an added client are limited to ${ADDED_GRANT_BYTES_MAX} bytes; use fewer prefixes`,
       );
     const signed = consentBytes({ cluster: view.cluster, parent: latin1(fromHex(clientId)) });
     const command = { type: "addClient", grant, name, consent: crypto.signer(identity.signSeed)(signed) } as const;
-    await commands.write(options, () => command, requireChanged);
+    await commands.write(
+      options,
+      () => command,
+      (result) => {
+        // Below its level, the replicas take the third list of prefixes for damage.
+        if (propose.length > 0 && result.type === "refused" && result.message.startsWith("the grant is malformed")) {
+          const message = `the right to propose needs level ${SINCE.proposers}; run kv view upgrade`;
+          throw new QuorateError("LEVEL_TOO_LOW", message, { needed: SINCE.proposers });
+        }
+        requireChanged(result);
+      },
+    );
     return { id: hex(clientIdOf(crypto, identity)) };
   }
 

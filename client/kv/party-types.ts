@@ -99,6 +99,8 @@ export interface AddClientOptions extends WriteOptions {
    */
   readonly read?: readonly Key[] | undefined;
   readonly write?: readonly Key[] | undefined;
+  /** The prefixes under which the client may propose joint writes. `read` must include them. None by default. */
+  readonly propose?: readonly Key[] | undefined;
   /** When the rights expire, in milliseconds since 1970 in the cluster's time. By default never. */
   readonly expiresMs?: number | undefined;
 }

@@ -123,6 +123,8 @@ export const SINCE = {
   countedCommands: 13,
   /** A service's key beyond latin1 has an entry of its own. */
   wideKeys: 13,
+  /** A party can let a client that it adds propose joint writes. Replicas keep withdrawals of proposals. */
+  proposers: 13,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

@@ -30,6 +30,13 @@ export const ADMINISTRATORS_MAX = 16;
 export const ADDED_CLIENTS_MAX = 64;
 /** Maximum client names per party, including revoked clients. At this limit the party cannot add a client. */
 export const PARTY_NAMES_MAX = 4_096;
+/**
+ * Maximum number of one party's clients that may propose. It bounds the ballots that a party can make replicas keep.
+ */
+export const PROPOSERS_MAX = 4;
+/** The prefixes under which one client may propose. */
+export const PROPOSER_PREFIXES_MAX = 8;
+export const PROPOSER_PREFIX_BYTES_MAX = 256;
 /** Maximum encoded size of an added client's grant. */
 export const ADDED_GRANT_BYTES_MAX = 16 * KIB;
 /** Maximum number of key rules, and of quotas. */

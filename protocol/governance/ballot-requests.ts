@@ -4,7 +4,7 @@
  *
  * | path | request | answer |
  * |---|---|---|
- * | `HEADS_PATH` | nothing | the heads of all ballots |
+ * | `HEADS_PATH` | `ALL_KINDS`, or nothing for votes only | the heads of all ballots |
  * | `FETCH_PATH` | slots (`slotOf`) | those of their ballots that the replica still has |
  * | `POST_PATH` | ballots | one byte for each: its position in `POST_OUTCOMES` |
  */
@@ -23,14 +23,18 @@ import {
   encodeHead,
   readBallot,
   readHead,
+  WITHDRAWALS_MAX,
 } from "./ballot.ts";
+import { ALL_PROPOSERS_MAX } from "./proposers.ts";
 
 export const HEADS_PATH = "/governance/ballots";
 export const FETCH_PATH = "/governance/ballots/fetch";
 export const POST_PATH = "/governance/ballots/post";
+/** A client of 0.9.0 cannot read submissions and withdrawals, and sends no body. A member of 0.9.0 ignores it. */
+export const ALL_KINDS: Uint8Array = Uint8Array.of(1);
 
 const SLOT_BYTES = 64;
-const HEADS_MAX = ADMINISTRATORS_MAX * BALLOTS_MAX;
+const HEADS_MAX = (ADMINISTRATORS_MAX + ALL_PROPOSERS_MAX) * (BALLOTS_MAX + WITHDRAWALS_MAX);
 export const HEADS_BYTES_MAX = HEADS_MAX * BALLOT_HEAD_BYTES;
 /** Maximum ballots per fetch request. Their total size is at most `BALLOT_BYTES_MAX`. */
 export const FETCHED_MAX = 64;
@@ -48,6 +52,7 @@ export const POST_OUTCOMES = [
   "quota",
   "busy",
   "disk",
+  "outside",
 ] as const;
 export type PostOutcome = (typeof POST_OUTCOMES)[number];
 

@@ -3,10 +3,13 @@
  * of fixed size, and a *content* whose digest is in the head. The content of an approval is the proposal and a
  * signature on each step; a rejection has none.
  *
- * Replicas check the head and the digest, and never read the content. So an invalid head or digest is the sender's
- * fault, and invalid content is the administrator's.
+ * From level 13 on, there are two more kinds, which are no votes. A *submission* carries a client's proposal, without
+ * signatures on its steps. A *withdrawal* has no content.
+ *
+ * Replicas check the head and the digest, and never read an approval's content. So an invalid head or digest is the
+ * sender's fault, and invalid content is the administrator's.
  */
-import { concat, type Digest, EMPTY, latin1 } from "../base/bytes.ts";
+import { bytesOf, concat, type Digest, EMPTY, latin1 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import type { Crypto } from "../crypto/contract.ts";
@@ -17,26 +20,54 @@ import { type Proposal, proposalId, readProposal, statementsOf, writeProposal } 
 
 const KEY_BYTES = 32;
 const MAGIC = 0x5142_4c31; // "QBL1"
-const VOTES = ["approve", "reject"] as const;
+const VOTES = ["approve", "reject", "submit", "withdraw"] as const;
 
 export const BALLOT_HEAD_BYTES = 4 + KEY_BYTES + 1 + 32 + 8 + 8 + 4 + 32 + SIGNATURE_BYTES;
 export const BALLOT_BYTES_MAX = 512 * 1024;
 /** The quota of each administrator at each replica. */
 export const BALLOTS_MAX = 64;
 export const BALLOTS_BYTES_MAX = 4 * 1024 * 1024;
+/** Enough for the largest joint write with a note. */
+const SUBMISSION_BYTES_MAX = 68 * 1024;
+/** The quota of each client that may propose. Its number of submissions is limited to `BALLOTS_MAX`. */
+const SUBMISSIONS_BYTES_MAX = 2 * 1024 * 1024;
+/** For each administrator and each client that may propose. */
+export const WITHDRAWALS_MAX = 256;
 /** Replicas keep a ballot this long after it expires, so that administrators can see that the proposal has expired. */
 export const BALLOT_KEPT_MS = 3 * 24 * 60 * 60_000;
 
 export type Vote = (typeof VOTES)[number];
 
+const VOTING = { name: "votes", count: BALLOTS_MAX, bytes: BALLOTS_BYTES_MAX };
+const KINDS: Readonly<Record<Vote, { readonly sizeBytesMax: number; readonly quota: typeof VOTING }>> = {
+  approve: { sizeBytesMax: BALLOT_BYTES_MAX, quota: VOTING },
+  reject: { sizeBytesMax: BALLOT_HEAD_BYTES, quota: VOTING },
+  submit: {
+    sizeBytesMax: SUBMISSION_BYTES_MAX,
+    quota: { name: "submissions", count: BALLOTS_MAX, bytes: SUBMISSIONS_BYTES_MAX },
+  },
+  withdraw: {
+    sizeBytesMax: BALLOT_HEAD_BYTES,
+    quota: { name: "withdrawals", count: WITHDRAWALS_MAX, bytes: Infinity },
+  },
+};
+
+/** Whether it is an approval or a rejection, the only kinds that release 0.9.0 can read. */
+export function isVote({ vote }: Pick<BallotHead, "vote">): boolean {
+  return vote === "approve" || vote === "reject";
+}
+
 export interface BallotHead {
-  /** The administrator's Ed25519 key. */
+  /** The Ed25519 key of the administrator, or of the client that submits or withdraws. */
   readonly administrator: Uint8Array;
   readonly vote: Vote;
   /** The proposal's id. */
   readonly id: Digest;
   readonly notAfterMs: number;
-  /** When the ballot was cast, by the administrator's clock. Used only to choose ballots to evict. */
+  /**
+   * When the ballot was cast, by the administrator's clock. It chooses the ballots to evict, and marks the proposer's
+   * (`proposerTimeMs`).
+   */
   readonly castMs: number;
   /** Size of the whole ballot, including the head. */
   readonly sizeBytes: number;
@@ -71,6 +102,20 @@ export function castApproval(crypto: Hashing, proposal: Proposal, by: Caster): B
 
 export function castRejection(crypto: Hashing, of: Pick<BallotHead, "id" | "notAfterMs">, by: Caster): Ballot {
   return castBallot(crypto, { vote: "reject", id: of.id, notAfterMs: of.notAfterMs, content: EMPTY }, by);
+}
+
+export function castSubmission(crypto: Hashing, proposal: Proposal, by: Caster): Ballot {
+  const [id, content] = [proposalId(crypto, by.cluster, proposal), writeProposal(new Writer(1024), proposal).finish()];
+  return castBallot(crypto, { vote: "submit", id, notAfterMs: proposal.notAfterMs, content }, by);
+}
+
+export function castWithdrawal(crypto: Hashing, of: Pick<BallotHead, "id" | "notAfterMs">, by: Caster): Ballot {
+  return castBallot(crypto, { vote: "withdraw", id: of.id, notAfterMs: of.notAfterMs, content: EMPTY }, by);
+}
+
+/** The `castMs` by which the proposer's approval differs from later ones. */
+export function proposerTimeMs({ number }: Proposal): number {
+  return Math.floor(number / 1_000);
 }
 
 export function castBallot(
@@ -113,7 +158,7 @@ export function readHead(reader: Reader): BallotHead {
   if (vote === undefined) throw new Malformed("BALLOT_VOTE");
   const id = reader.rawLatin1(32);
   const [notAfterMs, castMs, sizeBytes] = [reader.u53(), reader.u53(), reader.u32()];
-  const sizeBytesMax = vote === "approve" ? BALLOT_BYTES_MAX : BALLOT_HEAD_BYTES;
+  const { sizeBytesMax } = KINDS[vote];
   if (sizeBytes < BALLOT_HEAD_BYTES || sizeBytes > sizeBytesMax) throw new Malformed("BALLOT_SIZE");
   const [contentDigest, signature] = [reader.rawLatin1(32), reader.raw(SIGNATURE_BYTES)];
   return { administrator, vote, id, notAfterMs, castMs, sizeBytes, contentDigest, signature };
@@ -143,12 +188,15 @@ export function isGenuine(crypto: Pick<Crypto, "verify">, cluster: Digest, head:
   return crypto.verify(head.administrator, signedBytes(cluster, head), head.signature);
 }
 
-/** Reads the content, which must be the proposal that the head names. Does not check the signatures on the steps. */
+/**
+ * Reads the content, which must be the proposal that the head names. Does not check the signatures on the steps; a
+ * submission has none.
+ */
 export function approvalIn(crypto: Hashing, cluster: Digest, ballot: Ballot): Approval | Rejection {
   const approval = decoded((): Approval => {
     const reader = new Reader(ballot.content);
     const proposal = readProposal(reader);
-    const signatures = proposal.steps.map(() => reader.raw(SIGNATURE_BYTES));
+    const signatures = ballot.vote === "submit" ? [] : proposal.steps.map(() => reader.raw(SIGNATURE_BYTES));
     reader.end();
     return { proposal, signatures };
   });
@@ -168,20 +216,30 @@ export function signsEveryStep(
   );
 }
 
-/** The ballot's storage key: a replica keeps one ballot per administrator and proposal. */
-export function slotOf({ administrator, id }: Pick<BallotHead, "administrator" | "id">): string {
-  return latin1(administrator) + id;
-}
-
-/** Whether `next` replaces the stored ballot: an approval replaces a rejection, but is itself final. */
-export function supersedes(next: BallotHead, held: BallotHead | undefined): boolean {
-  return held === undefined || (next.vote === "approve" && held.vote === "reject");
+/**
+ * The ballot's storage key: a replica keeps one ballot per key and proposal. A withdrawal is kept next to that one,
+ * under the inverted id.
+ */
+export function slotOf({ administrator, id, vote }: Pick<BallotHead, "administrator" | "id" | "vote">): string {
+  return latin1(administrator) + (vote === "withdraw" ? latin1(bytesOf(id).map((byte) => ~byte)) : id);
 }
 
 /**
- * The ballots that fit their administrator's quota. Expired ones are evicted first, then rejections, then the oldest
- * approvals. The order depends only on signed fields, so nobody can push out a ballot by posting older ones of its
- * administrator.
+ * Whether `next` replaces the stored ballot: a vote replaces a submission, and an approval a rejection. Approvals and
+ * withdrawals are final.
+ */
+export function supersedes(next: BallotHead, held: BallotHead | undefined): boolean {
+  return (
+    held === undefined ||
+    (next.vote === "approve" && held.vote === "reject") ||
+    (isVote(next) && held.vote === "submit")
+  );
+}
+
+/**
+ * The ballots that fit their key's quota for their kind. Expired ones are evicted first, then rejections, then the
+ * oldest approvals. The order depends only on signed fields, so nobody can push out a ballot by posting older ones of
+ * its administrator.
  */
 export function withinQuota<T extends BallotHead>(heads: Iterable<T>, nowMs: number): T[] {
   const rank = (head: T): number => (head.notAfterMs < nowMs ? VOTES.length : VOTES.indexOf(head.vote));
@@ -189,9 +247,10 @@ export function withinQuota<T extends BallotHead>(heads: Iterable<T>, nowMs: num
   return [...heads]
     .sort((a, b) => rank(a) - rank(b) || b.castMs - a.castMs || (a.id < b.id ? -1 : 1))
     .filter((head) => {
-      const owner = latin1(head.administrator);
+      const { quota } = KINDS[head.vote];
+      const owner = latin1(head.administrator) + quota.name;
       const { count, bytes } = used.get(owner) ?? { count: 0, bytes: 0 };
       used.set(owner, { count: count + 1, bytes: bytes + head.sizeBytes });
-      return count < BALLOTS_MAX && bytes + head.sizeBytes <= BALLOTS_BYTES_MAX;
+      return count < quota.count && bytes + head.sizeBytes <= quota.bytes;
     });
 }

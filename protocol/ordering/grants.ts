@@ -26,11 +26,13 @@ export interface Grant extends Rights {
 
 export function encodeGrant({ keys, expiresMs, read, write }: Grant): Uint8Array {
   const writer = new Writer(256).raw(keys).u53(expiresMs);
-  for (const prefixes of [read, write]) {
-    writer.u32(prefixes.length);
-    for (const prefix of prefixes) writer.bytes(bytesOf(prefix));
-  }
-  return writer.finish();
+  return writePrefixes(writePrefixes(writer, read), write).finish();
+}
+
+export function writePrefixes(writer: Writer, prefixes: readonly string[]): Writer {
+  writer.u32(prefixes.length);
+  for (const prefix of prefixes) writer.bytes(bytesOf(prefix));
+  return writer;
 }
 
 /** @throws Malformed, also if the grant gives no rights */
@@ -50,7 +52,8 @@ export function readGrant(reader: Reader): Grant {
   return { keys, expiresMs, read, write };
 }
 
-function readPrefixes(reader: Reader): string[] {
+/** @throws Malformed */
+export function readPrefixes(reader: Reader): string[] {
   const count = reader.u32();
   if (count > GRANT_PREFIXES_MAX) throw new Malformed("GRANT_PREFIXES");
   const prefixes: string[] = [];

@@ -1,10 +1,10 @@
 /** Answers the requests for ballots (protocol/governance/ballot-requests.ts). */
-import { utf8 } from "../../protocol/base/bytes.ts";
+import { sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { PublicKeys } from "../../protocol/crypto/identity.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
-import type { Ballot } from "../../protocol/governance/ballot.ts";
+import { type Ballot, type BallotHead, isVote } from "../../protocol/governance/ballot.ts";
 import {
   decodeBallots,
   decodeSlots,
@@ -19,10 +19,10 @@ import {
   pageOf,
 } from "../../protocol/governance/ballot-requests.ts";
 import type { BallotStore } from "./ballot-store.ts";
-import { FORBIDDEN } from "./reads.ts";
+import { proposerCalling, proposersIn } from "./proposers.ts";
+import { FORBIDDEN, NOT_READY, type ReadsOptions } from "./reads.ts";
 
-export interface BallotRoutesOptions {
-  readonly crypto: Crypto;
+export interface BallotRoutesOptions extends ReadsOptions {
   readonly ballots: BallotStore;
   /** Whether the keys belong to an administrator, a member, or a client that may read every key. */
   readonly oversees: (keys: PublicKeys) => boolean;
@@ -31,24 +31,43 @@ export interface BallotRoutesOptions {
 type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => Promise<SealedAnswer>;
 
 /** The handlers by path. Anyone who may read ballots may post them, because they carry their own signatures. */
-export function ballotRoutes({ crypto, ballots, oversees }: BallotRoutesOptions): (readonly [string, Handler])[] {
-  const row = (path: string, answer: (body: Uint8Array) => Promise<SealedAnswer>): readonly [string, Handler] => [
+export function ballotRoutes(options: BallotRoutesOptions): (readonly [string, Handler])[] {
+  const { crypto, ballots, oversees, readable, nowMs } = options;
+  const row = (path: string, answer: (body: Uint8Array, sees: Sees) => Promise<SealedAnswer>): [string, Handler] => [
     path,
-    async ({ body, keys }) => (oversees(keys) ? await answer(body) : FORBIDDEN),
+    async ({ body, keys }) => {
+      if (oversees(keys)) return await answer(body, () => true);
+      const executor = readable();
+      if (executor === null) return NOT_READY;
+      if (!proposerCalling(crypto, proposersIn(executor, nowMs()), keys)) return FORBIDDEN;
+      return await answer(body, ownProposals(await ballots.heads(), keys));
+    },
   ];
   return [
-    row(HEADS_PATH, async () => ({ status: 200, body: encodeHeads(await ballots.heads()) })),
-    row(FETCH_PATH, (body) => fetched(ballots, body)),
+    row(HEADS_PATH, async (body, sees) => {
+      const heads = (await ballots.heads()).filter((head) => sees(head) && (body.length > 0 || isVote(head)));
+      return { status: 200, body: encodeHeads(heads) };
+    }),
+    row(FETCH_PATH, (body, sees) => fetched(ballots, body, sees)),
     row(POST_PATH, (body) => posted(crypto, ballots, body)),
   ];
 }
 
-async function fetched(store: BallotStore, body: Uint8Array): Promise<SealedAnswer> {
+type Sees = (head: BallotHead) => boolean;
+
+/** Only a submission shows that the client knows the proposal. A withdrawal can name any id. */
+function ownProposals(heads: readonly BallotHead[], { signKey }: PublicKeys): Sees {
+  const own = heads.filter(({ vote, administrator }) => vote === "submit" && sameBytes(administrator, signKey));
+  const ids = new Set(own.map(({ id }) => id));
+  return ({ id }) => ids.has(id);
+}
+
+async function fetched(store: BallotStore, body: Uint8Array, sees: Sees): Promise<SealedAnswer> {
   const slots = decodeSlots(body);
   if (isRejection(slots)) return malformed(slots.code);
   const heads = (await Promise.all(slots.map((slot) => store.head(slot)))).filter((head) => head !== undefined);
   const ballots: Ballot[] = [];
-  for (const head of pageOf(heads, FETCHED_MAX)) {
+  for (const head of pageOf(heads.filter(sees), FETCHED_MAX)) {
     const ballot = await store.read(head);
     if (ballot) ballots.push(ballot);
   }

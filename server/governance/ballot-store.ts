@@ -4,15 +4,18 @@
  *
  * Invariants:
  * 1. A ballot is on disk before it is confirmed, and only genuine, undamaged ballots are served.
- * 2. Nothing replaces an approval.
+ * 2. Nothing replaces an approval, and nothing replaces or evicts a withdrawal before it expires.
  * 3. Each administrator has its own quota and its own queue of writes, so it can neither evict nor delay another's
- *    ballots.
+ *    ballots. So has each client that may propose.
+ * 4. A submission is kept only if it stays under its client's prefixes.
  */
+
 import { bytesOf, type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
+  approvalIn,
   BALLOT_KEPT_MS,
   type Ballot,
   type BallotHead,
@@ -20,13 +23,16 @@ import {
   encodeBallot,
   encodeHead,
   isGenuine,
+  isVote,
   readHead,
   slotOf,
   supersedes,
+  WITHDRAWALS_MAX,
   withinQuota,
 } from "../../protocol/governance/ballot.ts";
 import type { PostOutcome } from "../../protocol/governance/ballot-requests.ts";
 import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX } from "../../protocol/governance/proposal.ts";
+import { type Proposer, proposerWith, staysUnder } from "../../protocol/governance/proposers.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -42,10 +48,12 @@ export interface BallotStoreOptions {
   readonly chain: () => ViewChain;
   /** The cluster's time, by which proposals are dated and expire. It may be ahead of the clock. */
   readonly nowMs: () => number;
+  /** Null below level 13, and while the replica's state may be stale. */
+  readonly proposers: () => readonly Proposer[] | null;
   readonly logger: DriverLogger;
 }
 
-/** The ballots of one administrator. Changes to them or their files are serialized by `tail`. */
+/** The ballots of one key. Changes to them or their files are serialized by `tail`. */
 interface Shelf {
   readonly key: Uint8Array;
   readonly heads: Map<string, BallotHead>;
@@ -65,17 +73,21 @@ export class BallotStore {
   }
 
   /**
-   * The heads of the current administrators' ballots. Deletes expired ballots.
+   * The heads of the ballots of current administrators and proposers. Deletes expired ballots.
    * @throws if the directory is unreadable
    */
   async heads(): Promise<BallotHead[]> {
     await this.#load();
-    const { chain, nowMs } = this.#options;
+    const { chain } = this.#options;
+    const proposers = this.#options.proposers();
     const heads: BallotHead[] = [];
-    for (const shelf of this.#shelves.values()) {
-      const kept = this.#kept(shelf, nowMs());
+    for (const [name, shelf] of this.#shelves) {
+      const kept = this.#kept(shelf, proposers);
       if (kept.length < shelf.heads.size && shelf.waiting === 0) await this.#enqueue(shelf, () => this.#trim(shelf));
-      if (administers(chain().newest, shelf.key)) heads.push(...kept);
+      // Another call may have replaced the shelf meanwhile.
+      if (shelf.heads.size === 0 && shelf.waiting === 0 && this.#shelves.get(name) === shelf)
+        this.#shelves.delete(name);
+      heads.push(...(administers(chain().newest, shelf.key) ? kept : kept.filter((head) => !isVote(head))));
     }
     return heads;
   }
@@ -104,10 +116,19 @@ export class BallotStore {
   /** The caller must have verified the content's digest. */
   async post(ballot: Ballot): Promise<PostOutcome> {
     const { crypto, cluster, chain, nowMs } = this.#options;
-    if (!administers(chain().newest, ballot.administrator)) return "stranger";
+    const proposers = isVote(ballot) ? null : this.#options.proposers();
+    const proposer = proposerWith(proposers ?? [], ballot.administrator);
+    const mayAdminister = isVote(ballot) || (ballot.vote === "withdraw" && proposers !== null);
+    if (!proposer && !(mayAdminister && administers(chain().newest, ballot.administrator))) return "stranger";
     if (ballot.notAfterMs < nowMs()) return "expired";
     if (ballot.notAfterMs > nowMs() + PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX) return "ahead";
     if (!isGenuine(crypto, cluster, ballot)) return "forged";
+    if (proposer && ballot.vote === "submit") {
+      const content = approvalIn(crypto, cluster, ballot);
+      if (isRejection(content) || !staysUnder(proposer.prefixes, content.proposal)) return "outside";
+    }
+    // Deletes the ballots of former proposers, or a party could fill the disk by replacing its clients.
+    if (proposer && !this.#shelves.has(latin1(proposer.signKey))) await this.heads();
     const held = await this.head(slotOf(ballot));
     // Verify the stored file before confirming it. Skipped for a smaller ballot, which is a different one and must not
     // trigger a larger read.
@@ -128,6 +149,9 @@ export class BallotStore {
     const slot = slotOf(ballot);
     const held = heads.get(slot);
     if (!supersedes(ballot, held)) return held?.vote === ballot.vote ? "kept" : "approved";
+    const isBinding = ({ vote, notAfterMs }: BallotHead): boolean =>
+      vote === "withdraw" && notAfterMs >= this.#options.nowMs();
+    if (isBinding(ballot) && [...heads.values()].filter(isBinding).length >= WITHDRAWALS_MAX) return "quota";
     const next = new Map(heads).set(slot, ballot);
     return withinQuota(next.values(), this.#options.nowMs()).includes(ballot) ? null : "quota";
   }
@@ -148,16 +172,21 @@ export class BallotStore {
   }
 
   /**
-   * The ballots to keep. Those signed by unknown keys stay, because after `kv recover` the replica may not know all
+   * The ballots to keep. Votes of unknown keys stay, because after `kv recover` the replica may not know all
    * views yet.
    */
-  #kept({ key, heads }: Shelf, nowMs: number): BallotHead[] {
-    if (heads.size === 0 || isFormer(this.#options.chain(), key)) return [];
-    return withinQuota(heads.values(), nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS);
+  #kept({ key, heads }: Shelf, proposers: readonly Proposer[] | null): BallotHead[] {
+    if (heads.size === 0) return [];
+    const [chain, nowMs] = [this.#options.chain(), this.#options.nowMs()];
+    const keepsVotes = !isFormer(chain, key);
+    const keepsOthers =
+      proposers === null || administers(chain.newest, key) || proposerWith(proposers, key) !== undefined;
+    const wanted = [...heads.values()].filter((head) => (isVote(head) ? keepsVotes : keepsOthers));
+    return withinQuota(wanted, nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS);
   }
 
   async #trim(shelf: Shelf): Promise<void> {
-    const kept = new Set(this.#kept(shelf, this.#options.nowMs()));
+    const kept = new Set(this.#kept(shelf, this.#options.proposers()));
     const ended = [...shelf.heads].filter(([, head]) => !kept.has(head)).map(([slot]) => slot);
     for (const slot of ended) shelf.heads.delete(slot);
     for (const slot of ended) await this.#remove(nameOf(slot));

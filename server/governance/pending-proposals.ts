@@ -3,7 +3,7 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { approvalIn, type BallotHead } from "../../protocol/governance/ballot.ts";
+import { approvalIn, type BallotHead, slotOf } from "../../protocol/governance/ballot.ts";
 import { statementsOf } from "../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
@@ -18,8 +18,15 @@ export function proposalCounter(ballots: BallotStore, options: Options): (execut
   const known = new WeakMap<BallotHead, readonly Step[]>();
   return async (executor) => {
     const pending = new Set<Digest>();
-    for (const head of await ballots.heads()) {
-      if (head.vote !== "approve" || head.notAfterMs < options.nowMs()) continue;
+    const heads = await ballots.heads();
+    const withdrawals = new Set(heads.filter(({ vote }) => vote === "withdraw").map(slotOf));
+    // A client's withdrawal can name any id, so only that of a key that carries the proposal counts here.
+    const carriers = heads.filter(({ vote }) => vote === "approve" || vote === "submit");
+    const withdrawn = new Set(
+      carriers.filter((head) => withdrawals.has(slotOf({ ...head, vote: "withdraw" }))).map(({ id }) => id),
+    );
+    for (const head of carriers) {
+      if (withdrawn.has(head.id) || head.notAfterMs < options.nowMs()) continue;
       const ballot = known.has(head) ? null : await ballots.read(head);
       const approval = ballot && approvalIn(options.crypto, options.cluster, ballot);
       const statements = approval && !isRejection(approval) ? statementsOf(approval.proposal) : [];

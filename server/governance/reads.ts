@@ -2,6 +2,7 @@
  * Answers reads of names, clients, the record of administrators' changes and the governance status from the last
  * executed state (protocol section 11). Like a get, they are answered only while that state cannot be stale.
  */
+
 import { bytesOf, EMPTY, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { decode } from "../../protocol/base/codec.ts";
 import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -10,6 +11,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { type Naming, partyOf } from "../../protocol/governance/names.ts";
+import { PROPOSERS_READ, type Proposer } from "../../protocol/governance/proposers.ts";
 import {
   encoded,
   MANAGED_CLIENTS_READ,
@@ -17,6 +19,7 @@ import {
   NAMES_PAGE_MAX,
   POLICY_READ,
   PRESENT_READ,
+  type PresentQuestion,
   RECORD_PAGE_BYTES,
   RECORD_PAGE_MAX,
   RECORD_READ,
@@ -29,8 +32,10 @@ import {
 } from "../../protocol/governance/reads.ts";
 import { USAGE_READ } from "../../protocol/governance/usage-read.ts";
 import { administers } from "../../protocol/ordering/view.ts";
+import { covers } from "../../protocol/store/key-ranges.ts";
 import type { Executor } from "../service/executor.ts";
 import { presentPage } from "./present.ts";
+import { proposerCalling, proposersIn } from "./proposers.ts";
 import { usagePage } from "./usage.ts";
 
 export interface ReadsOptions {
@@ -43,7 +48,7 @@ export interface ReadsOptions {
 /** `keys` belong to the client, administrator or member that signed the request. */
 type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => SealedAnswer;
 
-const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica is not serving reads at the moment\n") };
+export const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica is not serving reads at the moment\n") };
 export const FORBIDDEN: SealedAnswer = {
   status: 403,
   body: utf8("only administrators, members and clients that may read every key have access to this\n"),
@@ -77,6 +82,18 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
     administers(executor.view, keys.signKey) ||
     executor.view.members.some(({ signKey }) => sameBytes(signKey, keys.signKey)) ||
     executor.screening.permitsAll(clientIdOf(crypto, keys), nowMs());
+  const proposerOf = (executor: Executor, keys: PublicKeys): Proposer | undefined =>
+    proposerCalling(crypto, proposersIn(executor, nowMs()), keys);
+  const overseerOrProposer: typeof overseer = (executor, keys) =>
+    overseer(executor, keys) || proposerOf(executor, keys) !== undefined;
+  /** A proposer may read its prefixes, so their state tells it nothing new. */
+  const asksOwn = (executor: Executor, keys: PublicKeys, { ranges, clients }: PresentQuestion): boolean => {
+    const prefixes = proposerOf(executor, keys)?.prefixes.map(latin1) ?? [];
+    return (
+      clients.length === 0 &&
+      ranges.every(({ from, to }) => covers(prefixes, { from: latin1(from), to: to && latin1(to) }))
+    );
+  };
   const anybody = (): boolean => true;
   /**
    * An administrator sees values only if it already has access: through its party's replica, or a grant that needs only
@@ -97,7 +114,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
   function row<Q, P>(
     read: Read<Q, P>,
     mayRead: typeof overseer,
-    pageOf: (executor: Executor, question: Q, keys: PublicKeys) => P,
+    pageOf: (executor: Executor, question: Q, keys: PublicKeys) => P | null,
   ) {
     const handler: Handler = ({ body, keys }) => {
       const executor = readable();
@@ -106,6 +123,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       const asked = decoded(() => ({ question: decode(read.question, body) }));
       if (isRejection(asked)) return MALFORMED;
       const page = pageOf(executor, asked.question, keys);
+      if (page === null) return FORBIDDEN;
       const answer = encoded(read.answer, { view: executor.view.id, page });
       return { status: 200, body: withInstance(executor.applied.instance, answer) };
     };
@@ -153,9 +171,15 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       const late = level < SINCE.statementRecord || statements.floor !== null;
       return { entries, position: position > record.first ? position : null, cut: record.first > 0, late };
     }),
-    row(PRESENT_READ, overseer, (executor, asked, keys) => presentPage(executor, asked, seesValues(executor, keys))),
+    row(PRESENT_READ, overseerOrProposer, (executor, asked, keys) => {
+      if (overseer(executor, keys)) return presentPage(executor, asked, seesValues(executor, keys));
+      return asksOwn(executor, keys, asked) ? { ...presentPage(executor, asked, false), rules: [] } : null;
+    }),
+    row(PROPOSERS_READ, anybody, (executor, _, keys) =>
+      overseer(executor, keys) ? (proposersIn(executor, nowMs()) ?? []) : [proposerOf(executor, keys) ?? []].flat(),
+    ),
     row(USAGE_READ, overseer, usagePage),
-    row(STANDING_READ, overseer, ({ governed: { statements }, level }, asked) => ({
+    row(STANDING_READ, overseerOrProposer, ({ governed: { statements }, level }, asked) => ({
       level,
       highest: statements.number,
       verdicts: asked.map(({ digest, number, subject }) =>

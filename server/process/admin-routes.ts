@@ -1,9 +1,11 @@
 /** Assembles what answers admin requests (status, snapshots and governance), and the check of who may ask. */
+
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import type { ServerConfig } from "../config.ts";
 import { ballotFiles } from "../governance/ballot-files.ts";
 import { BallotStore } from "../governance/ballot-store.ts";
 import { proposalCounter } from "../governance/pending-proposals.ts";
+import { proposersIn } from "../governance/proposers.ts";
 import { governanceRoutes } from "../governance/routes.ts";
 import type { Monitor } from "../health/monitor.ts";
 import { Health } from "../health/status.ts";
@@ -44,7 +46,8 @@ export function createAdminRoutes(
   ];
   const chain = () => host.views.chain;
   const voting = { crypto: serverCrypto, cluster: cluster.id, chain, nowMs: () => host.clusterMs };
-  const ballots = new BallotStore({ ...voting, files: ballotFiles(dataDir), logger });
+  const proposers = () => proposersIn(host.readable, asked.nowMs());
+  const ballots = new BallotStore({ ...voting, proposers, files: ballotFiles(dataDir), logger });
   const countProposals = proposalCounter(ballots, voting);
   const governance = governanceRoutes({
     ...asked,

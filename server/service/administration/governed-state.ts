@@ -60,7 +60,7 @@ export class GovernedState {
     return this.#parts.shared?.succession?.().successors ?? [];
   }
 
-  get parties(): Pick<Parties, "parties" | "isManaged" | "managedBy" | "managesClients" | "hasExpired"> {
+  get parties(): Pick<Parties, "proposers" | "parties" | "isManaged" | "managedBy" | "managesClients" | "hasExpired"> {
     return this.#parts.parties;
   }
 

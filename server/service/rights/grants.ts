@@ -12,7 +12,8 @@
  *
  * parties.ts derives the rights in force from these records.
  *
- *   g client  -> form u8 (1 granted, 2 revoked, 3 added, 4 revoked by its party), the parent (if added), body of the GRANT
+ *   g client  -> form u8 (1 granted, 2 revoked, 3 added, 4 revoked by its party), the parent (if added), body of the GRANT,
+ *               the prefixes under which it may propose (if added, and it has any)
  */
 
 import { bytesOf, type Digest, latin1Part, ownCopyOf } from "../../../protocol/base/bytes.ts";
@@ -23,6 +24,7 @@ import { GRANT_PREFIXES_MAX, GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../..
 import { LastEntry } from "../../../protocol/base/memo.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
+import { type AddedGrant, decodeAddedGrant, encodeAddedGrant } from "../../../protocol/governance/added-clients.ts";
 import { type AdministrationResult, administrationRefused } from "../../../protocol/ordering/administration.ts";
 import {
   ALL_RIGHTS,
@@ -52,7 +54,7 @@ const RECORD_BYTES = 400;
 const PREFIX_BYTES = 100;
 
 /** `parent` is the main client that added this client. */
-export interface HeldGrant extends Grant {
+export interface HeldGrant extends AddedGrant {
   readonly parent?: Digest | undefined;
 }
 
@@ -79,6 +81,7 @@ export class Grants {
   readonly #final = new Set<Digest>();
   /** The clients whose grant has an expiry. */
   readonly #temporary = new Set<Digest>();
+  readonly #proposing = new Set<Digest>();
   /** Incremented on each change, including while records are loaded. */
   changes = 0;
   #counted: number;
@@ -105,6 +108,15 @@ export class Grants {
 
   parentOf(client: Digest): Digest | null {
     return this.#records.get(client)?.parent ?? null;
+  }
+
+  /** The records that have a right to propose, sorted by client. The right may not be in force. */
+  proposing(): (readonly [Digest, HeldGrant])[] {
+    return [...this.#proposing].sort().map((id) => [id, this.#records.get(id) as HeldGrant]);
+  }
+
+  mayPropose(client: Digest): boolean {
+    return this.#proposing.has(client);
   }
 
   /** 0 means no expiry. */
@@ -263,7 +275,7 @@ export class Grants {
       return;
     }
     const parent = form === ADDED ? reader.rawLatin1(32) : undefined;
-    this.#put(id, { ...decodeGrant(reader.raw(reader.left)), parent });
+    this.#put(id, { ...(form === ADDED ? decodeAddedGrant : decodeGrant)(reader.raw(reader.left)), parent });
   }
 
   writeChanges(state: ReplicatedState): void {
@@ -317,6 +329,8 @@ export class Grants {
     else this.#records.set(id, held);
     if (held?.expiresMs) this.#temporary.add(id);
     else this.#temporary.delete(id);
+    if (held?.propose) this.#proposing.add(id);
+    else this.#proposing.delete(id);
     if (this.isCounted(id)) this.#counted++;
   }
 
@@ -340,7 +354,7 @@ export const OPEN_CLUSTER =
 
 export function encodeGrantEntry(grant: HeldGrant): Uint8Array {
   const head = grant.parent === undefined ? [GRANTED] : [ADDED, ...bytesOf(grant.parent)];
-  return new Uint8Array([...head, ...encodeGrant(grant)]);
+  return new Uint8Array([...head, ...encodeAddedGrant(encodeGrant(grant), grant.propose)]);
 }
 
 /** The value of the entry of a client that its party has revoked. */
@@ -348,7 +362,7 @@ export const FINALLY_REVOKED: Uint8Array = Uint8Array.of(FINAL);
 
 function heldBytesOf(held: Held | undefined): number {
   if (held === undefined) return 0;
-  const prefixes = held === null ? [] : [...held.read, ...held.write];
+  const prefixes = held === null ? [] : [...held.read, ...held.write, ...(held.propose ?? [])];
   return prefixes.reduce((sum, prefix) => sum + 2 * prefix.length + PREFIX_BYTES, RECORD_BYTES);
 }
 

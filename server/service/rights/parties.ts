@@ -10,11 +10,17 @@
 import { bytesOf, type Digest, latin1, ownCopyOf } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
-import { ADDED_CLIENTS_MAX, PARTY_NAMES_MAX } from "../../../protocol/base/limits.ts";
+import {
+  ADDED_CLIENTS_MAX,
+  PARTY_NAMES_MAX,
+  PROPOSER_PREFIX_BYTES_MAX,
+  PROPOSER_PREFIXES_MAX,
+  PROPOSERS_MAX,
+} from "../../../protocol/base/limits.ts";
 import { recall } from "../../../protocol/base/memo.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
-import { consentBytes } from "../../../protocol/governance/added-clients.ts";
+import { type AddedGrant, consentBytes, decodeAddedGrant } from "../../../protocol/governance/added-clients.ts";
 import { encodeNaming, isName, NAME_RULE, shownName } from "../../../protocol/governance/names.ts";
 import {
   hasRights,
@@ -24,6 +30,7 @@ import {
   partyNamed,
   permissionsOf,
 } from "../../../protocol/governance/permissions.ts";
+import type { Proposer } from "../../../protocol/governance/proposers.ts";
 import { ALL_RIGHTS, decodeGrant, type Grant, type Rights } from "../../../protocol/ordering/grants.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { prefixOf, rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
@@ -189,7 +196,8 @@ export class Parties implements PartyClients {
     if (party === null) return this.#notMain(caller, "add");
     if (!isName(name) || !name.startsWith(`${party}/`))
       return refused("INVALID_ARGUMENT", `the name must be ${party}/LABEL; ${NAME_RULE}`);
-    const grant = decoded(() => decodeGrant(ownCopyOf(command.grant)));
+    const decode = this.#options.level() >= SINCE.proposers ? decodeAddedGrant : decodeGrant;
+    const grant = decoded((): AddedGrant => decode(ownCopyOf(command.grant)));
     if (isRejection(grant)) return refused("INVALID_ARGUMENT", `the grant is malformed (${grant.code})`);
     const keys = publicKeysFrom(grant.keys);
     if (!crypto.verify(keys.signKey, consentBytes({ cluster: view().cluster, parent }), command.consent)) {
@@ -203,6 +211,8 @@ export class Parties implements PartyClients {
     }
     const refusal = this.#excessOf(caller, grant) ?? (isAgain ? null : this.#lackOfRoom(party, id));
     if (refusal) return refusal;
+    const unfit = this.#unfitProposer(party, id, grant);
+    if (unfit) return unfit;
     const result = this.#grants.admit(id, { ...grant, parent }, timestampMs);
     if (result.type === "refused") return result;
     this.#names.change(encodeNaming({ key: bytesOf(id), name }));
@@ -224,6 +234,21 @@ export class Parties implements PartyClients {
     this.#grants.revokeFinally(client);
     this.#options.revoked(client);
     return null;
+  }
+
+  /** The clients whose right to propose is in force, sorted. Execution does not depend on this. */
+  proposers(nowMs: number): Proposer[] {
+    const counts = new Map<string | null, number>();
+    return this.#grants.proposing().flatMap(([id, { keys, propose = [] }]) => {
+      const party = this.partyOf(id);
+      const readable = this.rightsOf(id, nowMs)?.read ?? [];
+      const prefixes = propose.filter((prefix) => prefixOf(readable, prefix) !== null).map(bytesOf);
+      const count = counts.get(party) ?? 0;
+      // Renaming can bring the proposers of two parties into one.
+      if (prefixes.length === 0 || count === PROPOSERS_MAX) return [];
+      counts.set(party, count + 1);
+      return { id: bytesOf(id), signKey: publicKeysFrom(keys).signKey, prefixes };
+    });
   }
 
   /** The clients that `parent` added, sorted. */
@@ -254,6 +279,19 @@ export class Parties implements PartyClients {
       return refused("NOT_PERMITTED", missingRightText(this.#shown(client), missing));
     }
     return null;
+  }
+
+  #unfitProposer(party: string, id: Digest, { propose, read }: AddedGrant): Refused | null {
+    if (propose === undefined) return null;
+    if (propose.length > PROPOSER_PREFIXES_MAX || propose.some(({ length }) => length > PROPOSER_PREFIX_BYTES_MAX)) {
+      const most = `${PROPOSER_PREFIXES_MAX} prefixes of at most ${PROPOSER_PREFIX_BYTES_MAX} bytes`;
+      return refused("INVALID_ARGUMENT", `a client may propose under at most ${most}`);
+    }
+    if (propose.some((prefix) => prefixOf(read, prefix) === null))
+      return refused("INVALID_ARGUMENT", "a client must be allowed to read the prefixes under which it may propose");
+    const others = this.#names.keysOf(party).filter((other) => other !== id && this.#grants.mayPropose(other));
+    if (others.length < PROPOSERS_MAX) return null;
+    return refused("REFUSED", `party ${party} may have ${PROPOSERS_MAX} clients that propose; revoke one first`);
   }
 
   /**

@@ -38,6 +38,7 @@ import { decodeRequest } from "../../../protocol/ordering/request.ts";
 import type { Member, View } from "../../../protocol/ordering/view.ts";
 import type { BallotFiles } from "../../../server/governance/ballot-files.ts";
 import { BallotStore } from "../../../server/governance/ballot-store.ts";
+import { proposersIn } from "../../../server/governance/proposers.ts";
 import { governanceRoutes } from "../../../server/governance/routes.ts";
 import { Invitations } from "../../../server/membership/invitations.ts";
 import { crypto, memberFrom, Reconfigured } from "../protocol/view-fixture.ts";
@@ -118,7 +119,16 @@ export class Parties {
     const warn = (_: unknown, message: string): void => void this.warnings.push(message);
     const logger = { info: warn, warn, error: warn };
     const { cluster } = this.keys;
-    return new BallotStore({ crypto, cluster, files, chain: () => this.chain, nowMs: () => this.nowMs, logger });
+    const proposers = () => proposersIn(this.bench.executor, this.nowMs);
+    return new BallotStore({
+      crypto,
+      cluster,
+      files,
+      proposers,
+      chain: () => this.chain,
+      nowMs: () => this.nowMs,
+      logger,
+    });
   }
 
   /** Restarts all replicas from their persisted data. */
@@ -221,14 +231,22 @@ export class Parties {
     };
     const members = { ask: (member: Member, request: MemberRequest) => this.#ask(identity, member, request) };
     const clock = fastClock();
+    const reads = new GovernanceReads({ crypto, clock, members, session, ...WAIT });
     return {
       crypto,
       clock,
       session,
       members,
       known: () => session.known,
-      box: new BallotBox({ crypto: verifying, clock, members, view: () => this.view, nowMs: () => this.nowMs }),
-      reads: new GovernanceReads({ crypto, clock, members, session, ...WAIT }),
+      box: new BallotBox({
+        crypto: verifying,
+        clock,
+        members,
+        view: () => this.view,
+        nowMs: () => this.nowMs,
+        proposers: (wait) => reads.proposers(wait),
+      }),
+      reads,
       tallies: new Tallies(verifying, this.keys.cluster),
       submit: (signed, wait) => submitStatement(session as unknown as Session, signed, wait),
     };

@@ -26,7 +26,7 @@ import {
   whoAll,
 } from "./parts.ts";
 
-type Standing = Pick<ProposalInfo, "state" | "approvals" | "needed">;
+type Standing = Pick<ProposalInfo, "state" | "approvals" | "needed" | "withdrawals">;
 
 const STATES: Readonly<Record<ProposalInfo["state"], readonly [words: string, tone: string]>> = {
   pending: ["Pending", "busy"],
@@ -45,7 +45,7 @@ function lacksApprovals({ state, approvals, needed }: Standing): boolean {
 
 function standing(proposal: Standing): HTMLElement {
   const { state, approvals, needed } = proposal;
-  const [words, tone] = STATES[state];
+  const [words, tone] = isOpen(proposal) && proposal.withdrawals.length > 0 ? ["Withdrawn", "bad"] : STATES[state];
   const count = lacksApprovals(proposal) ? `: ${approvals.length} of ${counted(needed, "approval")}` : "";
   return make("span", { class: `standing ${tone}` }, make("i", { class: "dot" }), `${words}${count}`);
 }
@@ -56,25 +56,31 @@ function noteOf(note: string): Child {
     : make("p", { class: "note" }, make("span", { class: "quiet" }, "The proposer says: "), make("bdi", {}, note));
 }
 
+function isWanted(proposal: Standing): boolean {
+  return isOpen(proposal) && proposal.withdrawals.length === 0;
+}
+
 export function proposalsPage(proposals: readonly ProposalLine[], command: CommandOf): Child[] {
-  const [open, ended] = [proposals.filter(isOpen), proposals.filter((proposal) => !isOpen(proposal))];
+  const [open, ended] = [proposals.filter(isWanted), proposals.filter((proposal) => !isOpen(proposal))];
+  const withdrawn = proposals.filter((proposal) => isOpen(proposal) && !isWanted(proposal));
   const list = (some: readonly ProposalLine[]): HTMLElement => make("ul", { class: "proposals" }, ...some.map(item));
   const waiting = open.length === 1 ? "One proposal is pending." : `${open.length} proposals are pending.`;
   const how = "Every administrative command accepts --propose; proposals that await approval appear here. For example:";
   return [
     heading("Proposals", open.length === 0 ? "No proposals are pending." : waiting),
     open.length > 0 ? list(open) : command(how, "client limit NUMBER --propose"),
+    withdrawn.length > 0 ? section("Withdrawn", list(withdrawn)) : null,
     ended.length > 0 ? section("Ended", list(ended)) : null,
   ];
 }
 
 export function pendingList(proposals: readonly ProposalLine[]): Child[] {
-  const open = proposals.filter(isOpen).map(item);
+  const open = proposals.filter(isWanted).map(item);
   return open.length === 0 ? [] : [make("h2", {}, "Pending proposals"), make("ul", { class: "proposals" }, ...open)];
 }
 
 function item(proposal: ProposalLine): HTMLElement {
-  const { id, title, note, approvals, rejections, notAfterMs, reason } = proposal;
+  const { id, title, note, approvals, rejections, withdrawals, client, notAfterMs, reason } = proposal;
   const votes = (verb: string, voters: readonly Named[]): Child[] =>
     voters.length === 0 ? [] : [make("span", {}, `${verb} by `, ...whoAll(voters))];
   return make(
@@ -88,8 +94,10 @@ function item(proposal: ProposalLine): HTMLElement {
       "p",
       { class: "facts" },
       make("code", {}, id.slice(0, 12)),
+      ...votes("proposed", client ? [client] : []),
       ...votes("approved", approvals),
       ...votes("rejected", rejections),
+      ...votes("withdrawn", withdrawals),
       isOpen(proposal) ? make("span", {}, "valid until ", time(notAfterMs)) : null,
     ),
   );
@@ -165,10 +173,15 @@ function findings({ refusals, risks, warnings }: Review): HTMLElement {
   );
 }
 
-function ballots({ approvals, rejections }: ProposalInfo, administrators: readonly Named[]): HTMLElement {
+function ballots(
+  { approvals, rejections, withdrawals, client }: ProposalInfo,
+  administrators: readonly Named[],
+): HTMLElement {
   const cast = [
+    ...(client ? [{ voter: client, tone: "silent", words: "proposed (a client, so no approval)" }] : []),
     ...approvals.map((voter) => ({ voter, tone: "good", words: "approved" })),
     ...rejections.map((voter) => ({ voter, tone: "bad", words: "rejected (advisory only)" })),
+    ...withdrawals.map((voter) => ({ voter, tone: "bad", words: "withdrew it" })),
   ];
   const silent = administrators.filter(({ key }) => !cast.some(({ voter }) => voter.key === key));
   const rows = [
@@ -226,7 +239,7 @@ function sharesText(parties: Review["parties"]): string {
 /** The commands omit --yes and --force, so `kv` shows the proposal and asks for confirmation. */
 function commandsFor(proposal: ProposalInfo, command: CommandOf): Child[] {
   const { id, review } = proposal;
-  if (!isOpen(proposal)) return [];
+  if (!isWanted(proposal)) return [];
   if (!lacksApprovals(proposal)) return [command("To execute the remaining steps:", `proposal finish ${id}`)];
   const reject = command("To reject it (advisory only):", `proposal reject ${id}`);
   if (review.refusals.length > 0) return [reject];
@@ -244,6 +257,7 @@ function commandsFor(proposal: ProposalInfo, command: CommandOf): Child[] {
   return [
     command("To approve it, which cannot be undone:", `proposal approve ${id}`),
     reject,
+    command("To withdraw it, with the key that proposed it:", `proposal withdraw ${id}`),
     make("details", {}, make("summary", {}, "If your key is offline"), ...offline),
   ];
 }

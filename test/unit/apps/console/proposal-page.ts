@@ -26,7 +26,7 @@ export function renderProposal(review: Review, standing: Partial<ProposalInfo> =
   vi.stubGlobal("document", { createElement: (tag: string) => createElement(tag, marks) });
   try {
     return proposalPage(
-      { ...info, ...standing },
+      { ...info, withdrawals: [], client: null, ...standing },
       [],
       standing.state ? (_: string, words: string) => words : () => null,
     ).join("\n");

@@ -247,7 +247,15 @@ describe("kv sign on an exported proposal for an administrative change", () => {
 
 test("a finished proposal does not seem to lack approvals if it has raised the threshold", () => {
   const approvals = [{ key: "1".repeat(64), name: "bob", castMs: 0 }];
-  const info = { id: "", reason: null, approvals, rejections: [], needed: 2, steps: [] } as unknown as ProposalInfo;
+  const info = {
+    id: "",
+    reason: null,
+    approvals,
+    rejections: [],
+    withdrawals: [],
+    needed: 2,
+    steps: [],
+  } as unknown as ProposalInfo;
   expect(standingLines({ ...info, state: "pending" })[1]).toBe("1 of 2 approvals: bob (11111111)");
   expect(standingLines({ ...info, state: "done" })[1]).toBe("approvals of present administrators: bob (11111111)");
 });

@@ -1,0 +1,38 @@
+/** Chooses between an administrator's key and a client's for making or withdrawing a proposal. */
+
+import { ownProposer } from "../../admin/route/submission.ts";
+import type { AdministratorKey } from "../../admin/signers/signer.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { connectingKey } from "../signers/connecting.ts";
+import { administratorFiles, administratorsOf } from "../view/administrators.ts";
+import { type Command, governed } from "./connection.ts";
+
+/** The errors that show that there is no usable client. Any other must not lead to a vote by admin.key. */
+const NO_CLIENT = /^(?:KEY_FILE_|REFUSED$|NOT_PERMITTED$)/;
+
+/** `--admin-key`; else `--identity` if it may propose; else admin.key; else client.key if it may propose. */
+export async function proposingKeys(command: Command): Promise<readonly AdministratorKey[]> {
+  const { adminKey } = command.options;
+  const hasAdministrator = administratorFiles(command.cluster, adminKey) !== undefined;
+  const client =
+    adminKey || (hasAdministrator && command.globals.identity === undefined) ? null : await proposingClient(command);
+  if (client) return [client];
+  return await administratorsOf(command, adminKey).catch((error: unknown) => {
+    if (hasAdministrator || !(error instanceof QuorateError)) throw error;
+    const message = `${error.message}, or with --identity a client that may propose (kv client add --may-propose)`;
+    throw new QuorateError(error.code, message, error.detail);
+  });
+}
+
+async function proposingClient(command: Command): Promise<AdministratorKey | null> {
+  try {
+    const key = await connectingKey(command, []);
+    const found = await governed(command, { keys: [key] }, ({ route }) =>
+      route.call({}, (wait) => ownProposer(route, wait)),
+    );
+    return found && key;
+  } catch (error) {
+    if (error instanceof QuorateError && NO_CLIENT.test(error.code)) return null;
+    throw error;
+  }
+}
