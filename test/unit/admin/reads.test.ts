@@ -151,14 +151,14 @@ test("any client may read client names, but other governance data needs an admin
 });
 
 // The client asks for the standing first, so its refusal would hide an unguarded route.
-test("a replica refuses a client without full read access on every governance route except those for client names", () => {
+test("a replica refuses a client without full read access on every governance route except those for names and its own right to propose", () => {
   const cluster = new Cluster();
   cluster.order(granting(1, APP));
   const { executor } = cluster.replicas[0] as Governed;
   const handlers = readHandlers({ crypto, readable: () => executor, nowMs: () => NOW });
   const allowed = handlers.filter(([, handler]) => handler({ body: EMPTY, keys: APP }).status !== 403);
   expect(allowed.map(([path]) => path)).toEqual(
-    ["settled-names", "managed-names", "view-names"].map((name) => `/governance/${name}`),
+    ["settled-names", "managed-names", "view-names", "proposers"].map((name) => `/governance/${name}`),
   );
 });
 
