@@ -141,7 +141,7 @@ function revokeCommand(io: Io): Command {
     .action(async (id: LeaseId, { owner }: { owner?: string }, command: Command) => {
       const globals = globalsOf(command);
       const outcome = await withKv(globals, io, (kv) =>
-        settledWrite(kv, kv.revokeLease(id, { owner }), (result) => {
+        settledWrite(kv, kv.revokeLease(id, owner === undefined ? {} : { owner }), (result) => {
           const { deleted, revision } = expected("leaseRevoked")(result);
           return { deleted, revision: BigInt(revision) };
         }),

@@ -5,17 +5,17 @@
  */
 
 import { utf8 } from "../../client/base/codecs.ts";
-import type { Bounds, Key } from "../../client/base/kv-types.ts";
+import type { Bounds, ExactBounds, Key } from "../../client/base/kv-types.ts";
 import { Scope } from "../../client/commands/scope.ts";
 import type { NestedTxn, Operation } from "../../client/commands/txn-types.ts";
 import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
 import { rangeOf } from "../../client/proofs/receipts.ts";
-import { bytesOf } from "../../protocol/base/bytes.ts";
+import { bytesOf, isBytes } from "../../protocol/base/bytes.ts";
 import { NOTE_RANGES_MAX } from "../../protocol/proofs/note.ts";
 import { joinedRanges } from "../../protocol/store/key-ranges.ts";
 import type { Committed } from "../txn/results.ts";
 
-type Keys = Key | Bounds;
+type Keys = Key | ExactBounds;
 
 export type Done = { readonly revision: bigint } & (
   | { readonly type: "put"; readonly key: Uint8Array }
@@ -60,7 +60,12 @@ function executed(
 }
 
 function keysOf(operation: Exclude<Operation<Uint8Array>, { type: "txn" }>): Keys {
-  return "key" in operation ? operation.key : operation;
+  return "key" in operation ? operation.key : boundsOf(operation);
+}
+
+/** A receipt refuses an operation's other fields, and a bound that is undefined. */
+function boundsOf({ prefix, from, to }: Bounds): ExactBounds {
+  return Object.fromEntries(Object.entries({ prefix, from, to }).filter(([, bound]) => bound !== undefined));
 }
 
 function writtenBy(txn: NestedTxn<Uint8Array>, committed: Committed): Keys[] {
@@ -91,7 +96,8 @@ function namedIn(txn: NestedTxn<Uint8Array>, committed: Committed | undefined): 
       ? namedIn(operation, committed?.results?.[index] as Committed | undefined)
       : [keysOf(operation)],
   );
-  return [...txn.conditions.map(({ of }) => of), ...named];
+  const compared = txn.conditions.map(({ of }) => (typeof of === "string" || isBytes(of) ? of : boundsOf(of)));
+  return [...compared, ...named];
 }
 
 /**

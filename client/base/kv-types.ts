@@ -145,12 +145,9 @@ export interface EntryOptions extends StampOptions, InvalidOptions {
   readonly timeLeft?: boolean | undefined;
 }
 
-/**
- * The options `O`, or those of another method, in which the option `K` has another type. `owner` is a flag in reads and
- * an id in `Kv.revokeLease`, and a lock's `lease` cannot be an id.
- */
+/** The options `O` of a read, or those of `Kv.revokeLease`, in which `owner` is an id and not a flag. */
 // biome-ignore lint/suspicious/noExplicitAny: no other type accepts the other method's option, and lets a wrapper read it as that of `O`.
-export type Shared<O, K extends string = "owner"> = O | (Omit<O, K> & { readonly [P in K]?: any });
+export type Shared<O> = O | (Omit<O, "owner"> & { readonly owner?: any });
 
 /** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
 export interface GetOptions extends PastOptions, EntryOptions {}
@@ -241,6 +238,9 @@ export interface Bounds {
   /** The range ends before this key. */
   readonly to?: Key | undefined;
 }
+
+/** The bounds of a deletion or a receipt. For an open end, leave `from` or `to` out. */
+export type ExactBounds = { readonly [P in keyof Bounds]?: Key };
 
 /** Options that select which entries of a range are returned, and in which order. */
 export interface RangeOptions extends Bounds, PastOptions {

@@ -5,6 +5,7 @@ import type {
   Deleted,
   DeletedRange,
   Entry,
+  ExactBounds,
   ExpiryOptions,
   Key,
   KeyEntry,
@@ -72,7 +73,7 @@ export interface CountOperation extends Bounds {
 }
 
 /** Deletes the keys of a range. */
-export interface DeleteRangeOperation extends Bounds {
+export interface DeleteRangeOperation extends ExactBounds {
   readonly type: "deleteRange";
 }
 

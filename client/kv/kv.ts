@@ -401,7 +401,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * const { deleted } = await kv.revokeLease("00000000075bcd15");
    * ```
    */
-  async revokeLease(lease: LeaseId | Lease, options: Shared<RevokeOptions> = {}): Promise<DeletedRange> {
+  async revokeLease(lease: LeaseId | Lease, options: RevokeOptions = {}): Promise<DeletedRange> {
     return this.#parts.leases.revoke(lease, options);
   }
 
@@ -418,7 +418,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * await kv.txn().if(lock.held).do(op.put("last-report", "42")).commit();
    * ```
    */
-  async lock(name: Key, options: Shared<LockOptions, "lease"> = {}): Promise<Lock> {
+  async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     return new Lock(...(await waitFor(this.#parts, name, options)));
   }
 
@@ -431,7 +431,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * if (!lock) console.log("somebody else makes the reports");
    * ```
    */
-  async tryLock(name: Key, options: Shared<LockOptions, "lease"> = {}): Promise<Lock | null> {
+  async tryLock(name: Key, options: LockOptions = {}): Promise<Lock | null> {
     return tryLock(this.#parts, name, options);
   }
 
@@ -446,7 +446,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * await leadership.resign();
    * ```
    */
-  async elect(name: Key, value: T, options: Shared<LockOptions, "lease"> = {}): Promise<Leadership<T>> {
+  async elect(name: Key, value: T, options: LockOptions = {}): Promise<Leadership<T>> {
     const { scope } = this.#parts;
     const holding = await waitFor(this.#parts, name, { ...options, value: scope.value(value) });
     const leadership: Leadership<T> = new Leadership<T>(holding, async (next, call) => {

@@ -4,7 +4,7 @@
 import { hex } from "../../protocol/base/bytes.ts";
 import { leaseIdOf } from "../base/arguments.ts";
 import { guardOf, Signature } from "../base/entrance.ts";
-import type { Bounds, ExpiryOptions, Key } from "../base/kv-types.ts";
+import type { Bounds, ExactBounds, ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
 import type {
   Condition,
@@ -94,7 +94,7 @@ export interface Operations {
    * `{ prefix: "" }` deletes every key. For an open end, leave `from` or `to` out.
    * @throws QuorateError INVALID_ARGUMENT without bounds, or if one is `undefined`
    */
-  deleteRange(bounds: Bounds): DeleteRangeOperation;
+  deleteRange(bounds: ExactBounds): DeleteRangeOperation;
 }
 
 /**

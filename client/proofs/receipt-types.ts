@@ -1,14 +1,14 @@
 /** The argument and the result of `Kv.receipt`. */
-import type { Bounds, CallOptions, Key } from "../base/kv-types.ts";
+import type { CallOptions, ExactBounds, Key } from "../base/kv-types.ts";
 
 /**
  * Selects the keys that a receipt covers: `key`, `prefix`, `from` and `to`, or `ranges`. Without any of them, all keys.
  */
-export interface ReceiptOptions extends Bounds, CallOptions {
+export interface ReceiptOptions extends ExactBounds, CallOptions {
   /** One key. If it is absent, the receipt proves that. */
   readonly key?: Key;
   /** Several keys and ranges. They may overlap; at most 16 may remain after adjacent ones are merged. */
-  readonly ranges?: readonly (Key | Bounds)[];
+  readonly ranges?: readonly (Key | ExactBounds)[];
   /** Prove the state at this revision, with the revision's time. Defaults to the current state. */
   readonly revision?: bigint | undefined;
   /**

@@ -89,7 +89,7 @@ export class SdkProcess {
     const { random } = scene;
     const limit = random.chance(scene.plan.cancelShare) ? random.pick(["signal", "timeout"]) : null;
     const options = {
-      lease,
+      ...(lease && { lease }),
       signal: limit === "signal" ? scene.abortAfter(scene.impatienceMs()) : undefined,
       timeoutMs: limit === "timeout" ? scene.impatienceMs() : undefined,
     };

@@ -106,7 +106,8 @@ describe("a correct leader", () => {
   );
 
   it("is seldom replaced if syncs take anything from 0 to 10 s", async () => {
-    // About half of the schedules have a change, and a few have two, so four seeds can exceed one change each by chance.
+    // About half of the schedules have a change, and a few have two, so four seeds can exceed one change each by
+    // chance.
     const seeds = [1, 2, 3, 4, 5, 6, 7, 8];
     let changes = 0;
     for (const seed of seeds) {

@@ -16,7 +16,14 @@ test("a wrapper of Kv reads `owner` and `lease`, and passes its options on", () 
   expectTypeOf<RevokeOptions>().toExtend<OptionsOf<"get">>();
 });
 
-test("a lock refuses the id of a lease, which its type cannot exclude", async () => {
+test("the types refuse an owner, a lock's lease or a receipt's bound that may be undefined", () => {
+  expectTypeOf<{ owner: string | undefined }>().not.toExtend<OptionsOf<"revokeLease">>();
+  expectTypeOf<{ lease: Lease | undefined }>().not.toExtend<OptionsOf<"lock">>();
+  expectTypeOf<{ from: string; to: string | undefined }>().not.toExtend<Parameters<Kv["receipt"]>[0]>();
+});
+
+test("a lock refuses the id of a lease", async () => {
   const { clock, kv } = await connectedToService();
+  // @ts-expect-error: JavaScript can pass it.
   expect(await errorOf(clock, kv.lock("a", { lease: "0000000000000001" }))).toMatchObject({ code: "INVALID_ARGUMENT" });
 });

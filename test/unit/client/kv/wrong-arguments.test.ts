@@ -384,7 +384,7 @@ test("a namespace keeps its prefix if the caller reuses the buffer", async () =>
 
 test("an undefined bound widens neither a receipt nor a condition, and json takes no Buffer", async () => {
   const { kv, run } = await filled();
-  expect(await run(() => kv.receipt({ from: "a", to: undefined }))).toBe("INVALID_ARGUMENT");
+  expect(await run(() => kv.receipt({ from: "a", to: undefined as never }))).toBe("INVALID_ARGUMENT");
   expect(await run(() => compare({ prefix: undefined } as never))).toBe("INVALID_ARGUMENT");
   expect(await run(() => kv.withCodec(json()).put("a", { b: Buffer.from("a") }))).toBe("INVALID_ARGUMENT");
 });
