@@ -12,6 +12,7 @@ import { readVariable } from "../platform/environment.ts";
 import { addSources } from "../platform/stack-sources.ts";
 import { BUILD, versionText } from "../platform/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
+import { acceptDashedData } from "./input/dashed-data.ts";
 import { DURATION_NOTE } from "./input/durations.ts";
 import {
   addGlobalOptions,
@@ -104,6 +105,7 @@ export function buildProgram(streams: Io, end: (code: number) => void, more?: Co
     for (const command of commands) {
       for (const each of [command, ...command.commands]) each.copyInheritedSettings(program);
       refuseRepeatedOptions(command);
+      acceptDashedData(command);
       program.addCommand(command);
     }
   }

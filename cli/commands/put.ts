@@ -21,7 +21,7 @@ import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } fro
 const VALUE_NOTE =
   "VALUE is text. Without VALUE or --file the command reads stdin, as in date | kv put now, unless stdin is a file that a\n" +
   "shell loop is reading. An empty pipe or stdin is refused; '' or an empty file in --file stores an empty value. In scripts,\n" +
-  "write the options first, then -- and a quoted KEY and VALUE. Without --, a VALUE that begins with - may be taken for an\n" +
+  "write the options first, then -- and a quoted KEY and VALUE. Without --, a VALUE such as -x or --word is taken for an\n" +
   "option, and @NAME is refused if the file NAME exists.";
 
 export interface PutOptions extends ArgumentForm, ReceiptOption, JointOptions, ExpiryFlags {

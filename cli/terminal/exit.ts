@@ -133,6 +133,11 @@ function usageEnding(error: CommanderError, verb: string | null): Ending {
   if (error.code === "commander.help") return { exitCode: EXIT.USAGE, line: "" };
   const help = verb === null ? "kv --help" : `kv ${verb} --help`;
   const message = error.message.replace(/^error: /, "").replace(/\.$/, "");
+  // Commander lists all arguments, and a PEM file that the shell has split is no longer recognized as a secret.
+  if (error.code === "commander.excessArguments" && message.includes("-----")) {
+    const advice = `put quotes around a value that has spaces or lines, or see ${help}`;
+    return { exitCode: EXIT.USAGE, line: prefixed(`too many arguments; ${advice}`) };
+  }
   const right = rightWord(message, verb);
   // Replace Commander's suggestion, which goes by spelling and may mislead (`get` for `set`).
   if (right !== null) {

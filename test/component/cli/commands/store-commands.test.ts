@@ -159,6 +159,29 @@ describe("the CLI at protocol level 2", () => {
     });
   });
 
+  const PEM = "-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----";
+
+  test.each([PEM, "---\na: 1", "- item", "-5 degrees"])(
+    "kv put stores %j, which cannot be an option",
+    async (value) => {
+      const kv = commandsOn();
+      expect(await kv(["put", "a", value, "--if-absent", "-o", "raw"])).toMatchObject({ code: 0, err: "" });
+      expect((await kv(["get", "a"])).out).toBe(`${value}\n`);
+      expect((await kv(["put", "a", value, "--if-absent"])).code).toBe(4);
+    },
+  );
+
+  test.each([
+    ["without quotes", ["put", "a", ...PEM.split(/\s/)], "put quotes around"],
+    ["without quotes after --", ["put", "--", "a", ...PEM.split(/\s/)], "put quotes around"],
+    ["as the key", ["get", PEM], "KEY contains a secret key"],
+    ["before a mistyped option", ["put", "a", PEM, "---ttl"], "unknown option '---ttl'"],
+  ])("kv refuses a private key %s, and does not show it", async (_, argv, message) => {
+    const { code, out, err } = await commandsOn()(argv);
+    expect({ code, out, err }).toEqual({ code: 2, out: "", err: expect.stringContaining(message) });
+    expect(err).not.toContain("c2VjcmV0");
+  });
+
   test("kv lease grants, renews, lists and revokes a lease, which deletes its keys", async () => {
     const kv = commandsOn();
     const { out: id } = await kv(["lease", "grant", "60", "-o", "raw"]);
