@@ -2,7 +2,7 @@
 
 import { asResult } from "../../protocol/base/json-form.ts";
 import { isPermanent, keptByDefault } from "../base/arguments.ts";
-import type { CallOptions, CasOptions, Entry, Key, Swap, UpdateOptions } from "../base/kv-types.ts";
+import type { CasOptions, Entry, Key, ReadOptions, Swap, UpdateOptions } from "../base/kv-types.ts";
 import { casResultOf } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import { CallBudget } from "./call-budget.ts";
@@ -13,12 +13,12 @@ import { retryOnConflict } from "./optimistic-retry.ts";
 export interface Updated<T> {
   /** The value that was written. */
   readonly value: T;
-  /** The key's new modRevision. */
+  /** The key's new modRevision, or 0n if it stays absent. */
   readonly revision: bigint;
 }
 
 interface Store<T> {
-  get(key: Key, options: CallOptions): Promise<Entry<T> | null>;
+  get(key: Key, options: ReadOptions): Promise<Entry<T> | null>;
   cas(key: Key, options: CasOptions<T>): Promise<Swap>;
 }
 
@@ -45,8 +45,10 @@ export async function update<T>(
   return retryOnConflict(budget, commands.service.closing, async () => {
     // The write gets as long as the read, however long `change` takes.
     const call = budget.rest;
-    const entry = await budget.waitFor(kv.get(key, call));
+    const entry = await budget.waitFor(kv.get(key, { ...call, consistency: "linearizable" }));
     const value = await change(entry === null ? null : entry.value);
+    // A stored null would bring an expired key back. No write confirms this absence, so the read must not be stale.
+    if (entry === null && value === null) return asResult({ value, revision: 0n });
     const expect = entry?.modRevision ?? "absent";
     const how = keptByDefault(expiry);
     const { swapped, revision } = await budget.waitForWrite(kv.cas(key, { expect, value, ...call, ...how }));

@@ -69,3 +69,13 @@ describe("kv.update", () => {
     expect(await awaitResult(clock, kv.get("n"), 100)).toBeNull();
   });
 });
+
+test("kv.update leaves an absent key absent if the function returns null", async () => {
+  const { clock, kv } = await connected();
+  const sessions = kv.withCodec(json<{ seen: number } | null>());
+  const touch = () => sessions.update("a", (session) => session && { ...session, seen: 2 });
+  expect(await awaitResult(clock, touch())).toEqual({ value: null, revision: 0n });
+  expect(await awaitResult(clock, kv.get("a"))).toBeNull();
+  await awaitResult(clock, sessions.put("a", { seen: 1 }));
+  expect(await awaitResult(clock, touch())).toEqual({ value: { seen: 2 }, revision: 2n });
+});
