@@ -12,7 +12,7 @@ import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
 import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { limitOption, parseRevision } from "../input/numbers.ts";
-import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
+import { boundsOf, type RangeBounds } from "../input/range-bounds.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
@@ -117,7 +117,7 @@ export function countCommand(io: Io): Command {
     )
     .action(async (options: CountCommandOptions, command: Command) => {
       const globals = globalsOf(command);
-      const range = rangeOf(options);
+      const range = boundsOf(options);
       const { revision, consistency } = options;
       const count = await withKv(globals, io, (kv) => kv.count({ ...range, revision, consistency }), { consistency });
       await writeOut(io, numberText(globals.output, "count", count));

@@ -9,7 +9,7 @@ import { globalsAndFormat, helpTail } from "../input/globals.ts";
 import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
-import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
+import { boundsOf, type RangeBounds } from "../input/range-bounds.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
@@ -56,6 +56,7 @@ export function rangeCommand(io: Io): Command {
         examples: [
           "kv range --prefix user/",
           "kv range --from a --to b --limit 10 -o table",
+          "kv range --prefix user/ --from user/m",
           "kv range --keys-only",
           "kv range --prefix user/ --revision 12",
           "kv range --prefix pub/ --mirror http://127.0.0.1:7300",
@@ -64,7 +65,7 @@ export function rangeCommand(io: Io): Command {
     )
     .action(async (options: RangeOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
-      const range = rangeOf(options);
+      const range = boundsOf(options);
       const { consistency } = options;
       const list = async (entries: AsyncIterable<ShownEntry>): Promise<void> => {
         if (format === "table") await writeTable(io, entries, options);
@@ -79,7 +80,7 @@ export function rangeCommand(io: Io): Command {
 
 async function* scan(
   kv: BytesKv,
-  range: ReturnType<typeof rangeOf>,
+  range: ReturnType<typeof boundsOf>,
   options: RangeOptions,
   withLeases: boolean,
 ): AsyncGenerator<ShownEntry> {
@@ -100,7 +101,7 @@ async function* scan(
 
 async function* scanMirror(
   mirror: Mirror<Uint8Array>,
-  range: ReturnType<typeof rangeOf>,
+  range: ReturnType<typeof boundsOf>,
   { limit, keysOnly, stamps }: RangeOptions,
 ): AsyncGenerator<ShownEntry> {
   for await (const { keyBytes, value, writer, timeMs, ...entry } of mirror.range({ ...range, limit })) {

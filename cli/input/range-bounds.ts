@@ -8,17 +8,20 @@ export interface RangeBounds extends ArgumentForm {
   readonly to?: string;
 }
 
-/** All keys if no bound is given. @throws CommandExit (usage) */
-export function rangeOf(options: RangeBounds): { prefix: Uint8Array } | { from?: Uint8Array; to?: Uint8Array } {
+/** The keys that satisfy all bounds. @throws CommandExit (usage) */
+export function boundsOf(options: RangeBounds): { prefix?: Uint8Array; from?: Uint8Array; to?: Uint8Array } {
   const { prefix, from, to } = options;
-  if (prefix !== undefined) {
-    if (from !== undefined || to !== undefined) {
-      throw usageError("--prefix cannot be used together with --from or --to");
-    }
-    return { prefix: argumentIn(prefix, options, "--prefix") };
-  }
   return {
+    ...(prefix === undefined ? {} : { prefix: argumentIn(prefix, options, "--prefix") }),
     ...(from === undefined ? {} : { from: argumentIn(from, options, "--from") }),
     ...(to === undefined ? {} : { to: argumentIn(to, options, "--to") }),
   };
+}
+
+/** For a receipt or an export, which covers a whole prefix or a range. @throws CommandExit (usage) */
+export function rangeOf(options: RangeBounds): { prefix: Uint8Array } | { from?: Uint8Array; to?: Uint8Array } {
+  const { prefix, ...ends } = boundsOf(options);
+  if (prefix === undefined) return ends;
+  if (ends.from ?? ends.to) throw usageError("--prefix cannot be used together with --from or --to");
+  return { prefix };
 }

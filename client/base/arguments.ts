@@ -1,9 +1,10 @@
 /** Converts the arguments that the entrance has admitted (entrance.ts) for commands. */
-import { fromHex } from "../../protocol/base/bytes.ts";
+import { fromHex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import { textBytes } from "./codecs.ts";
-import type { ExpiryOptions, Key, PutOptions } from "./kv-types.ts";
+import type { Bounds, ExpiryOptions, Key, PutOptions } from "./kv-types.ts";
 import type { LeaseId } from "./lease.ts";
 
 export function keyOf(key: Key): Uint8Array {
@@ -15,6 +16,13 @@ export function keyOf(key: Key): Uint8Array {
 /** Unlike a key, the bound of a range may be empty. */
 export function boundOf(key: Key): Uint8Array {
   return keyBytesOf(typeof key === "string" ? textBytes(key, "the key") : key);
+}
+
+/** The keys that satisfy all bounds. */
+export function intersectionOf({ prefix = "", from = "", to }: Bounds): KeyRange {
+  const [start, first] = [latin1(boundOf(prefix)), latin1(boundOf(from))];
+  const [end, limit] = [prefixEnd(start), to === undefined ? null : latin1(boundOf(to))];
+  return { from: first > start ? first : start, to: end === null || (limit !== null && limit < end) ? limit : end };
 }
 
 /** Checks the length of a complete key, with the prefix of its namespace. */

@@ -24,7 +24,6 @@ const ABSENT_IF_UNDEFINED = ["ifRevision", "expect"];
 const UNLISTED = ["type", "transport", "clock", "sessionNumbers", "shown"];
 const EXCLUDES: Readonly<Record<string, readonly string[]>> = {
   ttl: ["lease"],
-  prefix: ["from", "to"],
   key: ["prefix", "from", "to"],
   ranges: ["key", "prefix", "from", "to"],
 };

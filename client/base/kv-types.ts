@@ -231,7 +231,7 @@ export type Swap = { readonly swapped: boolean; readonly revision: bigint };
  * all keys.
  */
 export interface Bounds {
-  /** Use either `prefix`, or `from` and `to`. */
+  /** In a read, `from` and `to` narrow the prefix. A deletion or a receipt refuses them together with it. */
   readonly prefix?: Key;
   /** The range begins with this key. */
   readonly from?: Key | undefined;

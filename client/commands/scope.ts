@@ -2,11 +2,11 @@
  * Converts the keys and values of a `Kv` to those in the store, and back: the codec, and the prefix of a namespace.
  * Callers neither see the prefix nor reach keys outside it.
  */
-import { concat, EMPTY, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
+import { bytesOf, concat, EMPTY, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
-import { boundOf, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
+import { conditionOf, intersectionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
 import { type Codec, storedBytes } from "../base/codecs.ts";
 import type { Bounds, Entry, Key, KeyEntry, PutOptions } from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
@@ -56,10 +56,15 @@ export class Scope<T> {
   }
 
   /** Selects all keys if no bounds are given. @throws QuorateError KEY_TOO_LARGE */
-  range({ prefix, from, to }: Bounds): WireRange {
-    if (prefix === undefined) return { from: this.#from(boundOf(from ?? "")), to: this.#to(to) };
-    const start = boundOf(prefix);
-    return { from: this.#from(start), to: prefixEndBytes(concat([this.prefix, start])) };
+  range(bounds: Bounds): WireRange {
+    const { prefix } = this;
+    const { from, to } = intersectionOf(bounds);
+    // Excludes the bare namespace prefix, which callers would see as an empty key.
+    const start = from === "" && prefix.length > 0 ? "\0" : from;
+    return {
+      from: concat([prefix, bytesOf(start)]),
+      to: to === null ? prefixEndBytes(prefix) : concat([prefix, bytesOf(to)]),
+    };
   }
 
   /** The rest of a range from `key` (without namespace prefix), or before it if `reverse`. */
@@ -68,16 +73,6 @@ export class Scope<T> {
     // The key is from a continuation, which an application's users may choose, so it can only narrow the range.
     if (reverse) return { from, to: to === null || latin1(bound) < latin1(to) ? bound : to };
     return { from: latin1(bound) > latin1(from) ? bound : from, to };
-  }
-
-  /** Excludes the bare namespace prefix, which callers would see as an empty key. */
-  #from(bound: Uint8Array): Uint8Array {
-    if (this.prefix.length === 0) return bound;
-    return concat([this.prefix, bound.length === 0 ? Uint8Array.of(0) : bound]);
-  }
-
-  #to(bound: Key | undefined): Uint8Array | null {
-    return bound === undefined ? prefixEndBytes(this.prefix) : concat([this.prefix, boundOf(bound)]);
   }
 
   /** A copy of the key without the prefix. */

@@ -5,7 +5,7 @@ import type { QuorumListener } from "../base/quorum-news.ts";
 
 /** Options of `Kv.watch`. Without `key`, `prefix`, `from` and `to` all keys are watched. */
 export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
-  /** Watch only this key. Use either `key`, or `prefix`, or `from` and `to`. */
+  /** Watch only this key. Not together with `prefix`, `from` or `to`. */
   readonly key?: Key;
   /**
    * Begin with a put for each existing key, in key order and all read at one revision, and then return every later

@@ -10,7 +10,7 @@ import type { ReceiptOptions } from "../proofs/receipt-types.ts";
 import { REQUEST_ID } from "../session/service-signatures.ts";
 import type { AddClientOptions } from "./party-types.ts";
 import type { TransactOptions, TransactPutOptions, TransactRangeOptions } from "./transact-types.ts";
-import { CONDITION, EXACT_BOUNDS, EXPIRY, refuseOpenStart } from "./txn-signatures.ts";
+import { CONDITION, EXACT_BOUNDS, EXPIRY, refuseUnclearBounds } from "./txn-signatures.ts";
 
 const { BOUNDS, COUNT, FLAG, KEY, REVISION, VALUE } = is;
 const READ: Fields<types.ReadOptions> = { consistency: is.CONSISTENCY, ordered: FLAG };
@@ -80,7 +80,7 @@ export const ASYNC_CALLS = {
   raiseRevision: { revision: REVISION, ...WRITING },
   historyState: READING,
   now: { options: CALL_OPTIONS },
-  receipt: { options: refuseOpenStart(is.given(RECEIPT)) },
+  receipt: { options: refuseUnclearBounds(is.given(RECEIPT)) },
   outcome: { requestId: REQUEST_ID, options: CALL_OPTIONS },
   level: READING,
 };

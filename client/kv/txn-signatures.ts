@@ -12,10 +12,12 @@ const EVERY_KEY = 'for all keys, pass { prefix: "" }';
 
 export const EXPIRY: Fields<ExpiryOptions> = { lease: is.LEASE, ttl: is.SECONDS, keepTtl: FLAG };
 
-/** `{ from: "" }` alone usually comes from an empty variable, and would select every key. */
-export function refuseOpenStart(bounds: is.Kind): is.Kind {
+/** For deletions and receipts. `{ from: "" }` alone usually comes from an empty variable, and would select every key. */
+export function refuseUnclearBounds(bounds: is.Kind): is.Kind {
   return (value, name, call) => {
     const own = bounds(value, name, call) as Bounds;
+    if (own.prefix !== undefined && (own.from ?? own.to) !== undefined)
+      throw is.invalidCall(call, "takes either prefix, or from and to");
     if (own.from?.length === 0 && own.to === undefined)
       throw is.invalidCall(call, `got only an empty from; ${EVERY_KEY}`);
     return own;
@@ -33,7 +35,7 @@ function bounded(bounds: is.Kind, mayBeEmpty = false): is.Kind {
 
 function exactBounds(more: Fields<object>): is.Kind {
   const bounds = optionsOf<Bounds>({ prefix: KEY, from: KEY, to: KEY, ...more }, { defined: ["from", "to"] });
-  return refuseOpenStart(bounded(is.given(bounds)));
+  return refuseUnclearBounds(bounded(is.given(bounds)));
 }
 
 /** For a call that must not get an open end by mistake. */

@@ -1,9 +1,9 @@
 /** Turns the arguments of a reader into the range that an answer must prove, and the request for it. */
-import { hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { invalidArgument } from "../../protocol/base/errors.ts";
 import { PAGE_ENTRIES_MAX } from "../../protocol/proofs/tree-hashes.ts";
 import { type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
-import { boundOf, continuationKey, keyOf } from "../base/arguments.ts";
+import { continuationKey, intersectionOf, keyOf } from "../base/arguments.ts";
 import type { MirrorPageOptions, MirrorReadOptions } from "./mirror-types.ts";
 
 export interface MirrorRequest {
@@ -25,14 +25,13 @@ export function baseUrl(text: string): string {
 }
 
 export function requestOf(options: Omit<MirrorPageOptions, keyof MirrorReadOptions>): MirrorRequest {
-  const { key, prefix, from, to, limit = 0, continuation } = options;
+  const { key, limit = 0, continuation } = options;
   const most = Math.min(limit || PAGE_ENTRIES_MAX, PAGE_ENTRIES_MAX);
   if (key !== undefined) {
     const only = latin1(keyOf(key));
     return { range: rangeOfKey(only), limit: most, target: `get?key=${escaped(only)}` };
   }
-  const start = latin1(boundOf(prefix ?? from ?? ""));
-  const end = prefix !== undefined ? prefixEnd(start) : to === undefined ? null : latin1(boundOf(to));
+  const { from: start, to: end } = intersectionOf(options);
   const next = continuation === undefined ? start : latin1(continuationKey(continuation).key);
   if (next < start) throw invalidArgument("the continuation belongs to another range");
   const range = { from: next, to: end };

@@ -46,7 +46,7 @@ export interface MirrorReadOptions extends InvalidOptions {
 
 /** Options of `Mirror.page`. The keys must be within the mirrored prefix. */
 export interface MirrorPageOptions extends Bounds, MirrorReadOptions {
-  /** Only this key. Use either `key`, or `prefix`, or `from` and `to`. */
+  /** Only this key. Not together with `prefix`, `from` or `to`. */
   readonly key?: Key;
   /** The maximum number of entries. A page ends after 1,000 entries or 1 MiB anyway. */
   readonly limit?: number | undefined;

@@ -53,8 +53,8 @@ describe("a kv usage error (exit code 2)", () => {
       /cannot be used together/,
     ],
     [
-      "says that --prefix and --to exclude each other in kv range",
-      ["range", "--prefix", "a", "--to", "b"],
+      "says that --prefix and --to exclude each other in kv export",
+      ["export", "--prefix", "a", "--to", "b"],
       /--prefix cannot be used together/,
     ],
     [

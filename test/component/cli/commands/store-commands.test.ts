@@ -182,6 +182,13 @@ describe("the CLI at protocol level 2", () => {
     expect(err).not.toContain("c2VjcmV0");
   });
 
+  test("kv range and kv count narrow --prefix by --from", async () => {
+    const kv = commandsOn();
+    for (const key of ["a/1", "a/2", "b"]) await kv(["put", key, "v"]);
+    expect((await kv(["range", "--prefix", "a/", "--from", "a/2"])).out).toBe("a/2\tv\n");
+    expect((await kv(["count", "--prefix", "a/", "--from", "a/2"])).out).toBe("1\n");
+  });
+
   test("kv lease grants, renews, lists and revokes a lease, which deletes its keys", async () => {
     const kv = commandsOn();
     const { out: id } = await kv(["lease", "grant", "60", "-o", "raw"]);

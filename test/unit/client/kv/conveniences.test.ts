@@ -1,7 +1,10 @@
 /** Conveniences of the SDK: JSON of entries, errors that name the key, misspelt options and `update`. */
 import { describe, expect, test } from "vitest";
 import { bytes, json } from "../../../../client/base/codecs.ts";
+import { compare, op } from "../../../../client/kv/operations.ts";
+import { requestOf } from "../../../../client/proofs/mirror-requests.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
+import { connectedToService } from "../real-store.ts";
 
 describe("JSON.stringify of a key-value entry from the SDK", () => {
   test("gives revisions as text, and bytes that are not UTF-8 as base64", async () => {
@@ -78,4 +81,34 @@ test("kv.update leaves an absent key absent if the function returns null", async
   expect(await awaitResult(clock, kv.get("a"))).toBeNull();
   await awaitResult(clock, sessions.put("a", { seen: 1 }));
   expect(await awaitResult(clock, touch())).toEqual({ value: { seen: 2 }, revision: 2n });
+});
+
+describe("a prefix together with from or to", () => {
+  test.each([
+    [{ from: "a/2" }, "a/2 a/3"],
+    [{ to: "a/2" }, "a/1"],
+    [{ from: "a", to: "c" }, "a/1 a/2 a/3"],
+    [{ from: "b" }, ""],
+    [{ to: "a" }, ""],
+  ])("selects the intersection in a read with %j", async (ends, keys) => {
+    const { clock, kv } = await connectedToService();
+    for (const each of [kv, kv.namespace("n/")]) {
+      await awaitResult(clock, Promise.all(["a", "a/1", "a/2", "a/3", "b"].map((key) => each.put(key, ""))));
+      const { entries } = await awaitResult(clock, each.page({ prefix: "a/", ...ends }));
+      expect(entries.map(({ key }) => key).join(" ")).toBe(keys);
+      expect(await awaitResult(clock, each.count({ prefix: "a/", ...ends }))).toBe(entries.length);
+    }
+  });
+
+  test("selects the intersection at a mirror", () => {
+    expect(requestOf({ prefix: "a/", from: "a/2" }).range).toEqual({ from: "a/2", to: "a0" });
+  });
+
+  test("is refused in a deletion and a receipt", async () => {
+    const { kv } = await connectedToService();
+    const bounds = { prefix: "a/", from: "a/2" };
+    expect(() => op.deleteRange(bounds)).toThrow("takes either prefix");
+    await expect(kv.receipt(bounds)).rejects.toThrow("takes either prefix");
+    await expect(kv.receipt({ ranges: [bounds] })).rejects.toThrow("takes either prefix");
+  });
 });

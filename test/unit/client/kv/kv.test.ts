@@ -165,13 +165,7 @@ describe("reads through the SDK", () => {
     const back = await awaitResult(clock, kv.page({ limit: 2, reverse: true }));
     const rest = await awaitResult(clock, kv.page({ limit: 2, reverse: true, continuation: back.continuation ?? "" }));
     expect(rest.entries.map(({ key }) => key)).toEqual(["a"]);
-    for (const wrong of [
-      { continuation: "zz" },
-      { continuation: "" },
-      { prefix: "a", from: "b" },
-      { limit: -1 },
-      { limit: 1.5 },
-    ]) {
+    for (const wrong of [{ continuation: "zz" }, { continuation: "" }, { limit: -1 }, { limit: 1.5 }]) {
       expect(await errorOf(clock, kv.page(wrong))).toMatchObject({ code: "INVALID_ARGUMENT" });
     }
   });
