@@ -93,7 +93,9 @@ export const DEADLINE: Kind = kind(
   "a time such as Date.now() + 5_000",
   (value) => isNumber(value) && (Number.isSafeInteger(Math.floor(value)) || value === Infinity),
 );
-export const REVISION: Kind = kind("a non-negative bigint, such as 17n,", isRevisionFrom(0));
+const BIGINT: Kind = kind("a non-negative bigint, such as 17n,", isRevisionFrom(0));
+/** Also the number 0, as in `entry?.modRevision ?? 0`. Any other number is more likely a count or a time. */
+export const REVISION: Kind = (value, name, call) => (value === 0 ? 0n : BIGINT(value, name, call));
 export const READABLE_REVISION: Kind = kind("a bigint of at least 1n", isRevisionFrom(1));
 export const SECONDS: Kind = kind(`whole seconds from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX}`, (value) =>
   isBetween(value, LEASE_SECONDS_MIN, LEASE_SECONDS_MAX),

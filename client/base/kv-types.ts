@@ -56,7 +56,7 @@ export interface PutOptions extends WriteOptions, ExpiryOptions {
    * Write only if the key has this modRevision. 0n and undefined mean that the key must not exist, so you can pass
    * `entry?.modRevision`. For a write without a condition, leave the option out.
    */
-  readonly ifRevision?: bigint | undefined;
+  readonly ifRevision?: bigint | 0 | undefined;
   /** Write only if the key is absent. */
   readonly ifAbsent?: true | undefined;
 }
@@ -64,13 +64,13 @@ export interface PutOptions extends WriteOptions, ExpiryOptions {
 /** Options of `Kv.delete`. */
 export interface DeleteOptions extends WriteOptions {
   /** Delete only if the key has this modRevision. With 0n or undefined, an existing key is a conflict. */
-  readonly ifRevision?: bigint | undefined;
+  readonly ifRevision?: bigint | 0 | undefined;
 }
 
 /** Options of `Kv.cas`. */
 export interface CasOptions<T> extends WriteOptions, ExpiryOptions {
   /** The modRevision that the key must have. "absent" and undefined mean that it must not exist. */
-  readonly expect: bigint | "absent" | undefined;
+  readonly expect: bigint | 0 | "absent" | undefined;
   /** The value to write. */
   readonly value: T;
 }

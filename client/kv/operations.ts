@@ -27,11 +27,11 @@ export interface Comparable {
   /** Compares the value. For an absent key this condition is always false. */
   value<T>(relation: Relation, value: T): Condition<T>;
   /** Compares the store revision at which the key was created. */
-  createRevision(relation: Relation, revision: bigint): Condition<never>;
+  createRevision(relation: Relation, revision: bigint | 0): Condition<never>;
   /** Compares the store revision of the key's last write. */
-  modRevision(relation: Relation, revision: bigint): Condition<never>;
+  modRevision(relation: Relation, revision: bigint | 0): Condition<never>;
   /** Compares how often the key was written since it was created. */
-  version(relation: Relation, version: bigint): Condition<never>;
+  version(relation: Relation, version: bigint | 0): Condition<never>;
   /** Compares the key's lease. Null means no lease. */
   lease(relation: "=" | "!=", lease: Lease | LeaseId | null): Condition<never>;
   /** Compares the number of keys in the range. */
@@ -56,7 +56,7 @@ export function compare(of: Key | Bounds): Comparable {
   [of] = COMPARE.admit<[Key | Bounds]>(arguments);
   const number =
     (target: "createRevision" | "modRevision" | "version") =>
-    (relation: Relation, operand: bigint): Condition<never> => ({ of, target, relation, operand });
+    (relation: Relation, operand: bigint | 0): Condition<never> => ({ of, target, relation, operand: BigInt(operand) });
   return guardComparable({
     value: (relation, operand) => ({ of, target: "value", relation, operand }),
     createRevision: number("createRevision"),

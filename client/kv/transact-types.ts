@@ -14,7 +14,7 @@ export interface Namespace<T> {
 /** Options of `Transaction.put`. A condition needs the right to read the key. */
 export interface TransactPutOptions extends ExpiryOptions {
   /** Commit only if the key has this modRevision; 0n and undefined mean that it must not exist. */
-  readonly ifRevision?: bigint | undefined;
+  readonly ifRevision?: bigint | 0 | undefined;
   /** Commit only if the key is absent. */
   readonly ifAbsent?: boolean | undefined;
 }

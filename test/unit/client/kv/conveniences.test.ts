@@ -112,3 +112,12 @@ describe("a prefix together with from or to", () => {
     await expect(kv.receipt({ ranges: [bounds] })).rejects.toThrow("takes either prefix");
   });
 });
+
+test("the number 0 is a revision, and no other number", async () => {
+  const { clock, kv } = await connectedToService();
+  await awaitResult(clock, kv.put("a", "1", { ifRevision: 0 }));
+  expect(await errorOf(clock, kv.put("a", "2", { ifRevision: 0 }))).toMatchObject({ code: "CONFLICT" });
+  expect(await awaitResult(clock, kv.cas("a", { expect: 0, value: "2" }))).toMatchObject({ swapped: false });
+  expect(compare("a").modRevision("=", 0)).toEqual(compare("a").modRevision("=", 0n));
+  await expect(kv.put("a", "2", { ifRevision: 1 as never })).rejects.toThrow("bigint");
+});
