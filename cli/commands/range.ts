@@ -48,7 +48,8 @@ export function rangeCommand(io: Io): Command {
         notes:
           "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. If a very old cluster has no\n" +
           "history yet, the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
-          "tab and with control characters escaped. --stamps adds the time and writer after the key, and --owner the owner.\n" +
+          "tab. It escapes control characters and doubles backslashes, also in a file or pipe, so scripts should read -o json.\n" +
+          "--stamps adds the time and writer after the key, and --owner the owner.\n" +
           `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
         json:
           'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +

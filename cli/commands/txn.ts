@@ -36,7 +36,7 @@ export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
 after it. All changes get one revision, or nothing is changed. Exit code 4 if a condition does not hold.
 
   if KEY missing                          or: exists
-  if KEY value = VALUE                    or: != < >
+  if KEY value = VALUE                    or: != < >; < and > compare bytes, not numbers: 1000 < 200
   if KEY modRevision < 12                 or: createRevision, version
   if KEY lease = ID                       or: none
   if --prefix P count < 5                 the number of keys

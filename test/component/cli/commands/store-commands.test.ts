@@ -189,6 +189,22 @@ describe("the CLI at protocol level 2", () => {
     expect((await kv(["count", "--prefix", "a/", "--from", "a/2"])).out).toBe("1\n");
   });
 
+  test("kv range escapes backslashes in a pipe, as its help says, and its JSON has the exact key", async () => {
+    const kv = commandsOn();
+    await kv(["put", "a\\b", "1\n2"]);
+    expect((await kv(["range"])).out).toBe("a\\\\b\t1\\n2\n");
+    expect((await kv(["range", "--help"])).out).toMatch(/doubles\s+backslashes/);
+    const { key } = JSON.parse((await kv(["range", "--keys-only", "-o", "json"])).out);
+    expect((await kv(["get", "--base64", "--", btoa(key)])).out).toBe("1\n2\n");
+  });
+
+  test("kv txn compares values as bytes, as its help says", async () => {
+    const kv = commandsOn();
+    await kv(["put", "n", "1000"]);
+    expect((await kv(["txn"], { stdin: "if n value < 200\nget n\n" })).code).toBe(0);
+    expect((await kv(["txn", "--help"])).out).toContain("compare bytes, not numbers");
+  });
+
   test("kv lease grants, renews, lists and revokes a lease, which deletes its keys", async () => {
     const kv = commandsOn();
     const { out: id } = await kv(["lease", "grant", "60", "-o", "raw"]);
