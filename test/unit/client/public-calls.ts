@@ -58,9 +58,9 @@ const fieldsOf = (type: ts.Type): ts.Symbol[] =>
 
 /** The members of a union, bytes first. */
 function formsOf(given: ts.Type): ts.Type[] {
-  const type = checker.getNonNullableType(
-    has(given, ts.TypeFlags.TypeParameter) ? (given.getConstraint() ?? given) : given,
-  );
+  // An optional parameter of a generic type is a union with undefined.
+  const generic = (given.isUnion() ? given.types : [given]).find((each) => has(each, ts.TypeFlags.TypeParameter));
+  const type = checker.getNonNullableType(generic?.getConstraint() ?? given);
   if (takesAnything(given) && !given.getConstraint()) return [given];
   const forms = type.isUnion() ? type.types : [type];
   return forms.toSorted((a, b) => Number(isBytes(b)) - Number(isBytes(a)));
