@@ -2,15 +2,11 @@
 
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { asResult, JsonForm } from "../../protocol/base/json-form.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
-import { EARLIER_LIMITS } from "../../protocol/base/limits.ts";
 import { encodeResult, NO_COMMAND } from "../../protocol/store/commands.ts";
-import { carriesLargeValue } from "../../protocol/store/large-values.ts";
 import { rewordAdvice } from "../../protocol/store/refusal-messages.ts";
 import {
   decodeStoreResult,
   levelOfCommand,
-  NO_OPERATION,
   type StoreCommand,
   type StoreResult,
   type StoreResultOf,
@@ -63,12 +59,7 @@ export function unexpected(what: string, orElse = ""): QuorateError {
  * @throws QuorateError LEVEL_TOO_LOW
  */
 export function atLevel(command: StoreCommand, result: StoreResult): StoreResult {
-  if (result.type !== "refused" || (result.message !== NO_COMMAND.message && result.message !== NO_OPERATION))
-    return result;
-  if (result.message === NO_OPERATION || carriesLargeValue(command)) {
-    const message = `below level ${SINCE.largeValues} a value is limited to ${EARLIER_LIMITS.valueBytes} bytes; kv view upgrade raises the level`;
-    return { type: "refused", code: "VALUE_TOO_LARGE", message };
-  }
+  if (result.type !== "refused" || result.message !== NO_COMMAND.message) return result;
   const level = levelOfCommand(command);
   if (level === 0) return result;
   throw levelTooLow(level);

@@ -6,19 +6,16 @@
  */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { CALL_OPTIONS, guardAsync, guardSync } from "../base/entrance.ts";
 import { FUNCTION, REVISION, TEXT } from "../base/kinds.ts";
 import type { CallOptions, Entry, InvalidEntry } from "../base/kv-types.ts";
-import { levelTooLow } from "../base/results.ts";
 import { quoted } from "../base/text.ts";
 import { emitWarning } from "../base/warning.ts";
 import type { Commands } from "../commands/commands.ts";
 import { withWriter } from "../commands/decoding.ts";
-import { levelOf } from "../commands/history.ts";
 import { needsStamps } from "../commands/invalid.ts";
 import { pageReader } from "../commands/ranges.ts";
 import type { Scope } from "../commands/scope.ts";
@@ -85,12 +82,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   static async open<T>(commands: Commands, scope: Scope<T>, options: CacheOptions): Promise<Cache<T>> {
     const cache = new Cache(commands, scope, options);
     const { signal, timeoutMs } = options;
-    const [level] = await Promise.all([
-      levelOf(commands, { signal, timeoutMs, consistency: "linearizable" }),
-      cache.#load({ signal, timeoutMs }),
-    ]);
-    const needed = needsStamps(options) ? SINCE.stamps : SINCE.store;
-    if (level < needed) throw levelTooLow(needed);
+    await cache.#load({ signal, timeoutMs });
     void inBackground(() => {
       void cache.#freshness.keep(() => cache.#check(), cache.#ended.signal);
       return cache.#follow().catch(async (error: unknown) => cache.#end(await withWriter(commands, scope, error, {})));

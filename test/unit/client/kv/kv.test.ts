@@ -52,7 +52,7 @@ describe("writes through the SDK", () => {
     await awaitResult(clock, kv.put(key, "v".repeat(EARLIER_LIMITS.valueBytes)));
     expect((await awaitResult(clock, kv.get(key), 500))?.value).toHaveLength(EARLIER_LIMITS.valueBytes);
     expect(await errorOf(clock, kv.put("a", "v".repeat(VALUE_BYTES_MAX)))).toMatchObject({
-      code: "VALUE_TOO_LARGE",
+      code: "LEVEL_TOO_LOW",
       message: expect.stringContaining("kv view upgrade"),
     });
     const wrong = [
