@@ -18,7 +18,7 @@ export function boundsOf(options: RangeBounds): { prefix?: Uint8Array; from?: Ui
   };
 }
 
-/** For a receipt or an export, which covers a whole prefix or a range. @throws CommandExit (usage) */
+/** Either a whole prefix or a range, as a receipt needs. @throws CommandExit (usage) */
 export function rangeOf(options: RangeBounds): { prefix: Uint8Array } | { from?: Uint8Array; to?: Uint8Array } {
   const { prefix, ...ends } = boundsOf(options);
   if (prefix === undefined) return ends;

@@ -22,7 +22,8 @@ export function boundOf(key: Key): Uint8Array {
 export function intersectionOf({ prefix = "", from = "", to }: Bounds): KeyRange {
   const [start, first] = [latin1(boundOf(prefix)), latin1(boundOf(from))];
   const [end, limit] = [prefixEnd(start), to === undefined ? null : latin1(boundOf(to))];
-  return { from: first > start ? first : start, to: end === null || (limit !== null && limit < end) ? limit : end };
+  const [startsLater, endsEarlier] = [first > start, end === null || (limit !== null && limit < end)];
+  return { from: startsLater ? first : start, to: endsEarlier ? limit : end };
 }
 
 /** Checks the length of a complete key, with the prefix of its namespace. */

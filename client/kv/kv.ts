@@ -217,8 +217,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Atomic read-modify-write: calls `change` with the current value (null if the key is absent) and writes the result.
    * If another client wrote the key in between, it retries until it succeeds or `timeoutMs` expires, so `change` may
-   * run several times. Nothing is written if `change` throws, or returns null for an absent key. The key keeps its TTL or lease, unless you pass `ttl`,
-   * `lease` or `keepTtl: false`.
+   * run several times. Nothing is written if `change` throws, or returns null for an absent key. The key keeps its TTL
+   * or lease, unless you pass `ttl`, `lease` or `keepTtl: false`.
    * @throws the errors of `get` and `cas`. After an `UnknownOutcomeError` the change may have been written.
    * @example
    * ```ts

@@ -12,7 +12,9 @@ const EVERY_KEY = 'for all keys, pass { prefix: "" }';
 
 export const EXPIRY: Fields<ExpiryOptions> = { lease: is.LEASE, ttl: is.SECONDS, keepTtl: FLAG };
 
-/** For deletions and receipts. `{ from: "" }` alone usually comes from an empty variable, and would select every key. */
+/**
+ * For deletions and receipts. `{ from: "" }` alone usually comes from an empty variable, and would select every key.
+ */
 export function refuseUnclearBounds(bounds: is.Kind): is.Kind {
   return (value, name, call) => {
     const own = bounds(value, name, call) as Bounds;

@@ -53,8 +53,8 @@ describe("a kv usage error (exit code 2)", () => {
       /cannot be used together/,
     ],
     [
-      "says that --prefix and --to exclude each other in kv export",
-      ["export", "--prefix", "a", "--to", "b"],
+      "says that --prefix and --to exclude each other in kv receipt",
+      ["receipt", "--prefix", "a", "--to", "b"],
       /--prefix cannot be used together/,
     ],
     [
@@ -170,7 +170,7 @@ describe("a kv usage error (exit code 2)", () => {
     ],
     [
       "suggests -- if the value of kv put begins with a dash",
-      ["put", "k", "-5x"],
+      ["put", "k", "-x5"],
       /if the value begins with -, write all options first, and then -- KEY VALUE/,
     ],
     [
