@@ -122,7 +122,7 @@ describe("an SDK watch", () => {
     const { clock, kv, store } = await watched();
     const wrong = [
       { key: "a", prefix: "b" },
-      { prefix: "a", to: "b" },
+      { key: "a", to: "b" },
       { fromRevision: 0n },
       { fromRevision: -1n },
       { puts: false, deletes: false },
