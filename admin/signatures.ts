@@ -1,7 +1,7 @@
 /** What the entrance admits for the methods of `Administration` and `Governance`, and as a change. */
 import { CALL_OPTIONS, type Fields, optionsOf } from "../client/base/entrance.ts";
 import * as is from "../client/base/kinds.ts";
-import type { HistoryLimits } from "../client/base/kv-types.ts";
+import type { HistoryState } from "../client/base/kv-types.ts";
 import { PREFIXES } from "../client/base/stars.ts";
 import { CONDITION, OPERATION_LIST, variantOf } from "../client/kv/txn-signatures.ts";
 import type * as info from "./ballots/proposal-info.ts";
@@ -11,8 +11,9 @@ import type { GrantedRights, JoiningParty, ProposedChange } from "./route/steps.
 const { BYTES, DATA, FLAG, FUNCTION, INTEGER, TEXT, listOf } = is;
 
 const RIGHTS: Fields<GrantedRights> = { keys: BYTES, read: PREFIXES, write: PREFIXES, expiresMs: INTEGER };
-const LIMITS = optionsOf<HistoryLimits>(
-  { seconds: INTEGER, changes: INTEGER, bytes: INTEGER },
+/** Also the result of `kv.historyState()`, with one limit changed. */
+const LIMITS = optionsOf<HistoryState>(
+  { seconds: INTEGER, changes: INTEGER, bytes: INTEGER, revision: is.REVISION, oldest: is.REVISION },
   { required: ["seconds", "changes", "bytes"] },
 );
 const NAMES = listOf(optionsOf({ key: TEXT, name: TEXT }, { required: ["key", "name"] }));

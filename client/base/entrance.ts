@@ -56,8 +56,9 @@ export function optionsOf<O>(own: Fields<O>, { required = [], defined = [] }: De
     if (!isRecord(value)) throw wrong(call, place, "an object", value);
     const copy = { ...value };
     for (const name in value) {
-      if (Object.hasOwn(fields, name) || value[name] === undefined) continue;
-      throw invalidCall(call, `has no option ${JSON.stringify(name)}; ${adviceFor(call, name, names)}`);
+      if (Object.hasOwn(fields, name)) continue;
+      if (isIdle(value, name)) delete copy[name];
+      else throw invalidCall(call, `has no option ${JSON.stringify(name)}; ${adviceFor(call, name, names)}`);
     }
     // By name, because a getter of a class and a proxy may have options that no loop over the object finds.
     for (const name of names) {
@@ -74,6 +75,11 @@ export function optionsOf<O>(own: Fields<O>, { required = [], defined = [] }: De
     }
     return copy;
   };
+}
+
+/** Whether an option that the call lacks can be ignored. `{ if: lock?.held }` must not work only without the lock. */
+function isIdle(options: Record<string, unknown>, name: string): boolean {
+  return options[name] === undefined && name !== "if" && name !== "ifRevision" && name !== "key";
 }
 
 function adviceFor(call: string, name: string, known: readonly string[]): string {
@@ -121,7 +127,7 @@ export class Signature {
     // `Array.from` and iterators pass only an index. Elsewhere a number is a mistake, as in `namespace("t/", 7)`.
     const isIndex = typeof value === "number" && (Array.isArray(next) || /^(op\.|compare)/.test(this.#call));
     if (value === undefined || isIndex) return;
-    if (isRecord(value) && Object.keys(value).every((name) => value[name] === undefined || name in CALL)) return;
+    if (isRecord(value) && Object.keys(value).every((name) => isIdle(value, name) || name in CALL)) return;
     const advice = SURPLUS_ADVICE[this.#call] ?? "put all options into one object";
     throw invalidCall(this.#call, `takes no further argument; ${advice}`);
   }

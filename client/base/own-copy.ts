@@ -2,12 +2,13 @@
 import { isBytes } from "../../protocol/base/bytes.ts";
 
 /**
- * Copies bytes, arrays and plain objects. An instance of a class, or an object with its own JSON form, stays as it is,
+ * Copies bytes, dates, arrays and plain objects. An instance of a class, or an object with its own JSON form, stays,
  * because only its codec knows it.
  */
 export function ownCopy<T>(value: T, copies?: Map<object, unknown>): T {
   if (typeof value !== "object" || value === null) return value;
   if (isBytes(value)) return Uint8Array.prototype.slice.call(value) as T;
+  if (ArrayBuffer.isView(value) || value instanceof Date) return structuredClone(value);
   const prototype: unknown = Object.getPrototypeOf(value);
   if ((prototype !== Array.prototype && prototype !== Object.prototype) || "toJSON" in value) return value;
   const seen = copies ?? new Map<object, unknown>();

@@ -24,8 +24,9 @@ export interface EnvironmentOptions {
 
 /**
  * Reads the cluster and the client's key from the variables that `kv` reads. KV_CLUSTER_DATA and KV_IDENTITY_DATA hold
- * the content of `cluster.json` and of a key file, as it is or in base64. An empty variable never selects a default.
- * For variables with other names, pass an object such as `{ ...process.env, KV_IDENTITY_DATA: process.env.SHOP_KEY }`.
+ * the content of `cluster.json` and of a key file, as it is or in base64. An empty or undefined variable never selects
+ * a default. For variables with other names, pass an object such as
+ * `{ ...process.env, KV_IDENTITY_DATA: process.env.SHOP_KEY }`.
  * @throws QuorateError CONFIG_INVALID, KEY_FILE_INVALID
  * @example
  * ```ts
@@ -36,8 +37,10 @@ export function optionsFromEnvironment(
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): EnvironmentOptions {
   FROM_ENVIRONMENT.admit([env]);
+  // `process.env.SHOP_KEY` is undefined if that variable is missing.
+  const given = Object.fromEntries(Object.entries(env).map(([name, value]) => [name, value ?? ""]));
   for (const name of ["KV_CLUSTER", "KV_IDENTITY"]) {
-    const empty = findEmptyVariable(env, name);
+    const empty = findEmptyVariable(given, name);
     if (empty) throw new QuorateError("CONFIG_INVALID", `${empty} is empty; set it, or unset it to use the default`);
   }
   const cluster = readContentVariable(env, "KV_CLUSTER");

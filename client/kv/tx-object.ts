@@ -4,7 +4,7 @@ import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { invalidArgument } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
-import { textOfKey } from "../base/arguments.ts";
+import { keptByDefault, textOfKey } from "../base/arguments.ts";
 import { forRewriting } from "../base/codecs.ts";
 import { guardOf } from "../base/entrance.ts";
 import type { Key } from "../base/kv-types.ts";
@@ -61,8 +61,8 @@ export async function runAttempt<R>(
   let pending = 0;
   const results: { readonly call: string; readonly value: WatchedRead<unknown> }[] = [];
   const storedValues = new Map<string, Uint8Array | null>();
-  /** For the keys that were read, even if the codec has rejected their values. */
-  const exists = new Map<string, boolean>();
+  /** For the keys that were read, even if the codec has rejected their values. Undefined after an own write. */
+  const exists = new Map<string, boolean | undefined>();
   const requireScope = <T>(namespace: Namespace<T>): Scope<T> => {
     if (!isOpen)
       throw invalidArgument("the transaction has ended; use tx only until the function of transact() returns");
@@ -98,7 +98,7 @@ export async function runAttempt<R>(
         const name = latin1(whole);
         const written = writes.find(whole);
         const stored = written ? written.value : await reads.read(name);
-        if (!written) exists.set(name, stored !== null);
+        exists.set(name, written ? exists.get(name) : stored !== null);
         const value = stored && decoded(scope, name, stored).value;
         if (!written) storedValues.set(name, stored);
         return value;
@@ -108,7 +108,7 @@ export async function runAttempt<R>(
       return watched("tx.range()", async () => {
         const scope = requireScope(namespace);
         return (await entriesIn(attempt, scope, options)).map(({ name, value, isStored }) => {
-          if (isStored) exists.set(name, true);
+          exists.set(name, isStored || exists.get(name));
           const entry = decoded(scope, name, value);
           if (isStored) storedValues.set(name, value);
           return entry;
@@ -123,7 +123,8 @@ export async function runAttempt<R>(
     },
     put(namespace, key, value, options = {}) {
       const scope = requireScope(namespace);
-      const stored = storedValues.get(latin1(scope.key(key)));
+      const name = latin1(scope.key(key));
+      const stored = storedValues.get(name);
       const rewriting = forRewriting(scope.codec);
       try {
         if (stored && rewriting !== scope.codec)
@@ -132,7 +133,8 @@ export async function runAttempt<R>(
         // Without that check, a put may replace a value that only another codec could read.
         if (rewriting.checkRoundTrip) throw error;
       }
-      writes.put(scope.withCodec(rewriting), key, value, options, exists.get(latin1(scope.key(key))));
+      const expiry = exists.has(name) && keptByDefault(options);
+      writes.put(scope.withCodec(rewriting), key, value, { ...options, ...expiry }, exists.get(name));
     },
     delete(namespace, key) {
       writes.delete(requireScope(namespace), key);

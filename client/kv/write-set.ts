@@ -3,7 +3,7 @@
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { type KeyRange, overlaps, rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
-import { conditionOf, keptByDefault } from "../base/arguments.ts";
+import { conditionOf } from "../base/arguments.ts";
 import { ConflictError } from "../base/errors.ts";
 import type { ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Scope } from "../commands/scope.ts";
@@ -47,8 +47,7 @@ export class WriteSet {
    * @throws ConflictError if an earlier write of the transaction makes the put's condition false
    */
   put<T>(scope: Scope<T>, key: Key, value: T, options: TransactPutOptions, exists?: boolean): void {
-    const { ifAbsent: _, ifRevision: __, ...asked } = options;
-    let expiry = exists === undefined ? asked : keptByDefault(asked);
+    let { ifAbsent: _, ifRevision: __, ...expiry } = options;
     const revision = conditionOf(options);
     const earlier = this.find(scope.key(key));
     // Replicas never see the earlier write, so its effect on the expiry is applied here. A deletion leaves none to

@@ -4,7 +4,7 @@ import { Administration } from "../../../../admin/administration.ts";
 import { Governance } from "../../../../admin/governance.ts";
 import { type JointChange, jointStep } from "../../../../admin/route/joint-steps.ts";
 import { CHANGE } from "../../../../admin/signatures.ts";
-import { bytes, compare, json, type Kv, op } from "../../../../client/index.ts";
+import { bytes, compare, json, type Kv, op, optionsFromEnvironment } from "../../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
@@ -136,7 +136,8 @@ test.each(Object.entries(METHODS))(
     };
     for (const option of ALL_OPTIONS.filter((each) => !`${own} ${CALL}`.split(" ").includes(each)))
       expect(await refusalOf({ [option]: 1 })).toBe(`INVALID_ARGUMENT ${name}() has no option "${option}"`);
-    const unset = Object.fromEntries(ALL_OPTIONS.map((option) => [option, undefined]));
+    const idle = ALL_OPTIONS.filter((option) => !["if", "ifRevision", "key"].includes(option));
+    const unset = Object.fromEntries(idle.map((option) => [option, undefined]));
     const shared = { ...unset, signal: AbortSignal.abort(), timeoutMs: 100 };
     let said = "";
     await run(async () => {
@@ -454,4 +455,40 @@ test("update and transact do not drop a stored field that the schema does not kn
   expect(await stored()).toBe('{"n":1,"newer":true}');
   expect([await run(() => lenient.update("user", next)), await run(transact)]).toEqual(["ok", "ok"]);
   expect(await stored()).toBe('{"n":3}');
+});
+
+test("an undefined guard is refused by a call that has no such option, like a defined one", async () => {
+  const { clock, kv } = await filled();
+  const refused = { error: { code: "INVALID_ARGUMENT" } };
+  expect(await outcomeOf(clock, kv.put("new", "1", { if: undefined } as object), 200)).toMatchObject(refused);
+  expect(() => op.put("new", "1", { ifRevision: undefined } as object)).toThrow("pass conditions to if()");
+  expect(() => kv.range({ key: undefined } as object)).toThrow('has no option "key"');
+  expect(op.put("new", "1", { value: undefined } as object)).toMatchObject({ value: "1" });
+});
+
+test("an operation keeps the numbers and dates that it was given", () => {
+  const value = { numbers: Float32Array.of(1), at: new Date(1) };
+  const operation = op.put("key", value);
+  value.numbers[0] = value.at.setTime(2);
+  expect(operation).toMatchObject({ value: { numbers: Float32Array.of(1), at: new Date(1) } });
+});
+
+test("a variable that is undefined does not select the default key", () => {
+  expect(() => optionsFromEnvironment({ KV_IDENTITY_DATA: undefined })).toThrow("KV_IDENTITY_DATA is empty");
+});
+
+test("a transaction keeps the TTL of a key that it reads after its own write", async () => {
+  const { clock, kv } = await filled();
+  const twice = kv.transact(async (tx) => {
+    tx.put(kv, "new", "1", { ttl: 60 });
+    tx.put(kv, "new", `${await tx.get(kv, "new")}2`);
+  });
+  await outcomeOf(clock, twice, 200);
+  const { value } = (await outcomeOf(clock, kv.get("new", { timeLeft: true }), 200)) as { value: unknown };
+  expect(value).toMatchObject({ value: "12", timeLeftMs: expect.any(Number) });
+});
+
+test("the limits of the history may be its state with one change", () => {
+  const limits = { seconds: 60, changes: 1_000, bytes: 1_000_000, revision: 7n, oldest: 1n };
+  expect(CHANGE({ type: "limitHistory", limits }, "change", "propose")).toMatchObject({ limits });
 });
