@@ -56,7 +56,7 @@ export interface PutOptions extends WriteOptions, ExpiryOptions {
    * Write only if the key has this modRevision. 0n and undefined mean that the key must not exist, so you can pass
    * `entry?.modRevision`. For a write without a condition, leave the option out.
    */
-  readonly ifRevision?: bigint | undefined;
+  readonly ifRevision?: bigint | 0 | undefined;
   /** Write only if the key is absent. */
   readonly ifAbsent?: true | undefined;
 }
@@ -64,13 +64,13 @@ export interface PutOptions extends WriteOptions, ExpiryOptions {
 /** Options of `Kv.delete`. */
 export interface DeleteOptions extends WriteOptions {
   /** Delete only if the key has this modRevision. With 0n or undefined, an existing key is a conflict. */
-  readonly ifRevision?: bigint | undefined;
+  readonly ifRevision?: bigint | 0 | undefined;
 }
 
 /** Options of `Kv.cas`. */
 export interface CasOptions<T> extends WriteOptions, ExpiryOptions {
   /** The modRevision that the key must have. "absent" and undefined mean that it must not exist. */
-  readonly expect: bigint | "absent" | undefined;
+  readonly expect: bigint | 0 | "absent" | undefined;
   /** The value to write. */
   readonly value: T;
 }
@@ -145,12 +145,9 @@ export interface EntryOptions extends StampOptions, InvalidOptions {
   readonly timeLeft?: boolean | undefined;
 }
 
-/**
- * The options `O`, or those of another method, in which the option `K` has another type. `owner` is a flag in reads and
- * an id in `Kv.revokeLease`, and a lock's `lease` cannot be an id.
- */
+/** The options `O` of a read, or those of `Kv.revokeLease`, in which `owner` is an id and not a flag. */
 // biome-ignore lint/suspicious/noExplicitAny: no other type accepts the other method's option, and lets a wrapper read it as that of `O`.
-export type Shared<O, K extends string = "owner"> = O | (Omit<O, K> & { readonly [P in K]?: any });
+export type Shared<O> = O | (Omit<O, "owner"> & { readonly owner?: any });
 
 /** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
 export interface GetOptions extends PastOptions, EntryOptions {}
@@ -234,13 +231,16 @@ export type Swap = { readonly swapped: boolean; readonly revision: bigint };
  * all keys.
  */
 export interface Bounds {
-  /** Use either `prefix`, or `from` and `to`. */
+  /** In a read, `from` and `to` narrow the prefix. A deletion or a receipt refuses them together with it. */
   readonly prefix?: Key;
   /** The range begins with this key. */
   readonly from?: Key | undefined;
   /** The range ends before this key. */
   readonly to?: Key | undefined;
 }
+
+/** The bounds of a deletion or a receipt. For an open end, leave `from` or `to` out. */
+export type ExactBounds = { readonly [P in keyof Bounds]?: Key };
 
 /** Options that select which entries of a range are returned, and in which order. */
 export interface RangeOptions extends Bounds, PastOptions {

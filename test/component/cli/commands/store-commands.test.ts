@@ -159,6 +159,52 @@ describe("the CLI at protocol level 2", () => {
     });
   });
 
+  const PEM = "-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----";
+
+  test.each([PEM, "---\na: 1", "- item", "-5 degrees"])(
+    "kv put stores %j, which cannot be an option",
+    async (value) => {
+      const kv = commandsOn();
+      expect(await kv(["put", "a", value, "--if-absent", "-o", "raw"])).toMatchObject({ code: 0, err: "" });
+      expect((await kv(["get", "a"])).out).toBe(`${value}\n`);
+      expect((await kv(["put", "a", value, "--if-absent"])).code).toBe(4);
+    },
+  );
+
+  test.each([
+    ["without quotes", ["put", "a", ...PEM.split(/\s/)], "put quotes around"],
+    ["without quotes after --", ["put", "--", "a", ...PEM.split(/\s/)], "put quotes around"],
+    ["as the key", ["get", PEM], "KEY contains a secret key"],
+    ["before a mistyped option", ["put", "a", PEM, "---ttl"], "unknown option '---ttl'"],
+  ])("kv refuses a private key %s, and does not show it", async (_, argv, message) => {
+    const { code, out, err } = await commandsOn()(argv);
+    expect({ code, out, err }).toEqual({ code: 2, out: "", err: expect.stringContaining(message) });
+    expect(err).not.toContain("c2VjcmV0");
+  });
+
+  test("kv range and kv count narrow --prefix by --from", async () => {
+    const kv = commandsOn();
+    for (const key of ["a/1", "a/2", "b"]) await kv(["put", key, "v"]);
+    expect((await kv(["range", "--prefix", "a/", "--from", "a/2"])).out).toBe("a/2\tv\n");
+    expect((await kv(["count", "--prefix", "a/", "--from", "a/2"])).out).toBe("1\n");
+  });
+
+  test("kv range escapes backslashes in a pipe, as its help says, and its JSON has the exact key", async () => {
+    const kv = commandsOn();
+    await kv(["put", "a\\b", "1\n2"]);
+    expect((await kv(["range"])).out).toBe("a\\\\b\t1\\n2\n");
+    expect((await kv(["range", "--help"])).out).toMatch(/doubles\s+backslashes/);
+    const { key } = JSON.parse((await kv(["range", "--keys-only", "-o", "json"])).out);
+    expect((await kv(["get", "--base64", "--", btoa(key)])).out).toBe("1\n2\n");
+  });
+
+  test("kv txn compares values as bytes, as its help says", async () => {
+    const kv = commandsOn();
+    await kv(["put", "n", "1000"]);
+    expect((await kv(["txn"], { stdin: "if n value < 200\nget n\n" })).code).toBe(0);
+    expect((await kv(["txn", "--help"])).out).toContain("compare bytes, not numbers");
+  });
+
   test("kv lease grants, renews, lists and revokes a lease, which deletes its keys", async () => {
     const kv = commandsOn();
     const { out: id } = await kv(["lease", "grant", "60", "-o", "raw"]);

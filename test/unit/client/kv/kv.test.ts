@@ -52,7 +52,7 @@ describe("writes through the SDK", () => {
     await awaitResult(clock, kv.put(key, "v".repeat(EARLIER_LIMITS.valueBytes)));
     expect((await awaitResult(clock, kv.get(key), 500))?.value).toHaveLength(EARLIER_LIMITS.valueBytes);
     expect(await errorOf(clock, kv.put("a", "v".repeat(VALUE_BYTES_MAX)))).toMatchObject({
-      code: "VALUE_TOO_LARGE",
+      code: "LEVEL_TOO_LOW",
       message: expect.stringContaining("kv view upgrade"),
     });
     const wrong = [
@@ -165,13 +165,7 @@ describe("reads through the SDK", () => {
     const back = await awaitResult(clock, kv.page({ limit: 2, reverse: true }));
     const rest = await awaitResult(clock, kv.page({ limit: 2, reverse: true, continuation: back.continuation ?? "" }));
     expect(rest.entries.map(({ key }) => key)).toEqual(["a"]);
-    for (const wrong of [
-      { continuation: "zz" },
-      { continuation: "" },
-      { prefix: "a", from: "b" },
-      { limit: -1 },
-      { limit: 1.5 },
-    ]) {
+    for (const wrong of [{ continuation: "zz" }, { continuation: "" }, { limit: -1 }, { limit: 1.5 }]) {
       expect(await errorOf(clock, kv.page(wrong))).toMatchObject({ code: "INVALID_ARGUMENT" });
     }
   });
