@@ -60,8 +60,8 @@ test.skipIf(process.platform !== "linux")(
     const { id, review } = await propose();
     expect([review.warnings, review.risks]).toEqual([[], []]);
     expect(await propose()).toMatchObject({ id, state: "pending" });
-    const shown = await bob.run(`kv proposal show ${id}`, env);
-    expect(shown.stdout).toContain("config/checkout/limit");
+    const shown = await bob.run(`kv proposal show ${id} --values`, env);
+    expect(shown.stdout).toContain('~ "config/checkout/limit": 250 -> 300');
     expect(shown.stdout).toContain("proposed by the client alice/ci");
     expect(shown.stdout).not.toContain("regions");
     // An offline key can give the first approval.

@@ -1,18 +1,20 @@
 // Tier: slow-unit
 /** What `kv` does about proposals without a connection: the options, and `kv sign` for an exported file. */
-import { readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import { beforeEach, describe, expect, test } from "vitest";
 import { nameProofsText } from "../../../../admin/ballots/name-proofs.ts";
 import { proposalFileText, withApproval } from "../../../../admin/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import type { Network } from "../../../../admin/members/network.ts";
+import { jointStep } from "../../../../admin/route/joint-steps.ts";
 import { type ProposedChange, stepsOf } from "../../../../admin/route/steps.ts";
 import { otherCommands } from "../../../../cli/other-commands.ts";
-import { buildProgram } from "../../../../cli/program.ts";
+import { buildProgram, run as runWith } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
 import { shortId, standingLines } from "../../../../cli/proposal/text.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
+import { compare, op } from "../../../../client/kv/operations.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { type Identity, keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { type Proposal, proposalId } from "../../../../protocol/governance/proposal.ts";
@@ -258,4 +260,33 @@ test("a finished proposal does not seem to lack approvals if it has raised the t
   } as unknown as ProposalInfo;
   expect(standingLines({ ...info, state: "pending" })[1]).toBe("1 of 2 approvals: bob (11111111)");
   expect(standingLines({ ...info, state: "done" })[1]).toBe("approvals of present administrators: bob (11111111)");
+});
+
+describe("the values of a joint write", () => {
+  const write = jointStep({ type: "write", if: [compare("k").value("=", "s3cret-old")], do: [op.put("k", "s3cret")] });
+  beforeEach(async () => writeFileSync(file, await exported(undefined, { steps: [write] }), { mode: 0o644 }));
+
+  test.each([[[]], [["--steps"]], [["-o", "json"]]])("reach a pipe only with --values: %j", async (flags) => {
+    const { code, out, err } = await kv("sign", file, "--dry-run", ...flags);
+    expect([code, out + err]).toEqual([0, expect.not.stringContaining("s3cret")]);
+    expect(out).toMatch(/--values shows them|"valuesHidden":true/);
+    expect((await kv("sign", file, "--dry-run", "--values", ...flags)).out).toMatch(/s3cret-old.*s3cret/s);
+  });
+
+  test("appear on a terminal", async () => {
+    const argv = ["--cluster", folder.in("cluster.json"), "sign", file, "--dry-run"];
+    expect((await run(argv, { network, terminal: true })).out).toContain('"s3cret"');
+  });
+
+  test("must have been shown before an approver is asked", async () => {
+    const io = testIo({ network, stdin: "yes\n" });
+    Object.assign(io.stdin, { isTTY: true });
+    expect(await runWith(["--cluster", folder.in("cluster.json"), "sign", file], io)).toBe(2);
+    expect(io.err()).toContain("nothing was approved; add --values");
+  });
+
+  test.skipIf(process.platform === "win32")("make the signed file private", async () => {
+    expect(await kv("sign", file, "--yes")).toMatchObject({ code: 0, err: expect.not.stringContaining("s3cret") });
+    expect(statSync(file).mode & 0o777).toBe(0o600);
+  });
 });

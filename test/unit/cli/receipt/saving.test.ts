@@ -24,8 +24,8 @@ test("evidence that is saved at once gets a file each", async () => {
   expect(contents().sort()).toEqual(TEXTS);
 });
 
-test("a private file stays private, and so does the receipt that it held", async () => {
-  writeFileSync(folder.in("r"), "", { mode: 0o600 });
+test("a receipt is private although its file was not, and so is the receipt that it replaces", async () => {
+  writeFileSync(folder.in("r"), "", { mode: 0o644 });
   const file = receiptFileAt(folder.in("r"));
   expect(await saveReceipt(file, "a")).toBeNull();
   expect(await saveReceipt(file, "b")).toBe(`${file.path}.1`);
