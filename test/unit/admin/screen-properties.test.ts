@@ -193,7 +193,7 @@ test.each(Object.entries(CHANGES))(
 
 test("a value that does not fit is printed above the screen, which says so", async () => {
   const { review } = await proposed(cluster, CHANGES["a long value"] as ProposedChange);
-  expect(print(review)).toMatch(/= "1{600}"\n.*\n\nproposal .*READ THE REST ABOVE/s);
+  expect(print(review)).toMatch(/= "1{600}"\n\nproposal .*THE CHANGES ARE LISTED ABOVE/s);
 });
 
 test("a second condition on a written key is shown", async () => {
