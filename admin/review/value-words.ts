@@ -2,8 +2,9 @@
 import { quoted } from "../../client/base/text.ts";
 import { hex, textOf } from "../../protocol/base/bytes.ts";
 
-/** Accented Latin letters and signs that resemble neither ASCII nor each other. */
-const DISTINCT = /^[\0-\x7f£§°€À-ÖØ-öø-ďđ-İĴ-ķĹ-ľŁ-ňŌ-ž]*$/u;
+/** Accented Latin letters and signs that resemble neither ASCII nor each other. The bundle must be ASCII. */
+const DISTINCT =
+  /^[\0-\x7f\u00a3\u00a7\u00b0\u20ac\u00c0-\u00d6\u00d8-\u00f6\u00f8-\u010f\u0111-\u0130\u0134-\u0137\u0139-\u013e\u0141-\u0148\u014c-\u017e]*$/u;
 /** With less in common, two texts differ at a glance. */
 const COMMON_LENGTH_MIN = 12;
 const WORD = /[\p{L}\p{N}\p{M}\p{Cs}]/u;

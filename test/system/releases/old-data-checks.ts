@@ -119,7 +119,7 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
 
   if (hasParties) {
     const record = JSON.parse(readFileSync(file("record.jsonl"), "utf8")) as object;
-    expect(JSON.parse(await printed(cluster, "proposal", "log"))).toMatchObject(record);
+    expect(JSON.parse(await printed(cluster, "proposal", "log", "--values"))).toMatchObject(record);
   }
   const signers = hasParties ? ["--admin-key", ...cluster.ids.map((id) => keyOf(cluster, id))] : [];
   expect(await printed(cluster, "view", "upgrade", "--yes", ...signers)).toContain(`"after":{"level":${LEVEL_NEWEST}}`);
