@@ -5,7 +5,8 @@
 import { isOpen } from "../../admin/ballots/progress.ts";
 import { Survey } from "../../admin/ballots/survey.ts";
 import type { Tally } from "../../admin/ballots/tally.ts";
-import { operationsIn, rangesIn } from "../../admin/review/present.ts";
+import { rangeOf } from "../../admin/review/after-steps.ts";
+import { operationsIn } from "../../admin/review/present.ts";
 import { type JointChange, jointStep } from "../../admin/route/joint-steps.ts";
 import type { Route } from "../../admin/route/route.ts";
 import { isWithdrawable, postWithdrawal, proposingKey } from "../../admin/route/withdrawal.ts";
@@ -59,7 +60,7 @@ function warnOfRivals({ io }: Command, open: readonly Tally[], { prefix, wanted 
   const own = wanted && hex(jointStep(wanted).body);
   const isRival = (step: Step): boolean =>
     hex(step.body) !== own &&
-    rangesIn(operationsIn(step)).some((range) => overlaps(range, rangeOfPrefix(latin1(prefix))));
+    operationsIn(step).some((operation) => overlaps(rangeOf(operation), rangeOfPrefix(latin1(prefix))));
   for (const { id } of open.filter(({ proposal }) => proposal.steps.some(isRival))) {
     const what = `another proposal for ${printable(prefix)} can still be approved`;
     const todo = `if it is outdated, ask the other parties to run: kv proposal reject ${shortId(hex(id))}`;
