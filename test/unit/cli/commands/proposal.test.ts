@@ -270,7 +270,9 @@ describe("the values of a joint write", () => {
     const { code, out, err } = await kv("sign", file, "--dry-run", ...flags);
     expect([code, out + err]).toEqual([0, expect.not.stringContaining("s3cret")]);
     expect(out).toMatch(/--values shows them|"valuesHidden":true/);
-    expect((await kv("sign", file, "--dry-run", "--values", ...flags)).out).toMatch(/^(?=.*s3cret-old)(?=.*s3cret\\?")/s);
+    expect((await kv("sign", file, "--dry-run", "--values", ...flags)).out).toMatch(
+      /^(?=.*s3cret-old)(?=.*s3cret\\?")/s,
+    );
   });
 
   test("appear on a terminal", async () => {
