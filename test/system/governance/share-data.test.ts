@@ -91,7 +91,7 @@ test.skipIf(process.platform !== "linux")(
     };
 
     // The owner voids a guarded repair by writing, but not an unguarded one, which can also give the key away.
-    const guarded = await proposed("kv delete names/elm");
+    const guarded = await proposed("kv delete names/elm --values");
     expect(guarded.review).toMatch(/was "10\.0\.0\.8"; last written by bob \(/);
     const offer = [op.put("names/elm", "?"), op.put(".quorate/offer/names/elm", "carol")];
     const repair = await first?.propose({ type: "write", do: offer, compare: false });
