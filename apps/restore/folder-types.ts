@@ -9,6 +9,7 @@
 import { bytesOf, latin1, textOf, utf8 } from "../../protocol/base/bytes.ts";
 import {
   DeployedSettings,
+  type Exception,
   type Exceptions,
   exceptionsText,
   isTypesName,
@@ -18,6 +19,7 @@ import {
   type TypesAbove,
 } from "../../protocol/config/deployed-settings.ts";
 import { typesAbove } from "./ancestors.ts";
+import type { Change } from "./changes.ts";
 import type { Present, PresentKey } from "./present.ts";
 import type { FileTypes, Intent, Source } from "./source.ts";
 
@@ -30,27 +32,25 @@ export class FolderTypes {
   readonly #above: TypesAbove | null;
   /** The present keys of types, by folder. */
   readonly #stored = new Map<string, string>();
-  /** The present permanent keys that hold no types. */
+  /** The present keys that hold no types and belong to no lock. */
   readonly others: string[] = [];
+  /** Those of them that have a lease, which no deploy deletes. */
+  readonly leased: string[] = [];
 
   constructor(file: FileTypes, { keys, ancestors }: Present, intent: Intent) {
     this.#file = file;
     this.#intent = intent;
     this.#above = typesAbove(ancestors, intent.prefix);
     for (const key of keys) this.#note(key);
-    // A deploy replaces an invalid key, so that must not stop it.
-    const valid = Array.from(
-      this.#stored,
-      ([folder, text]): Setting => [folder + TYPES_NAME, isValid(text) ? text : "[]"],
-    );
-    this.before = new DeployedSettings(valid, this.#above);
+    this.before = this.#meaningOf(this.#stored);
   }
 
-  #note({ name: key, value, isLeased }: PresentKey): void {
+  #note({ name: key, value, isLeased, isLock }: PresentKey): void {
     const name = textOf(bytesOf(key.slice(this.#intent.prefix.length)));
-    if (name === null) return;
+    if (name === null || isLock) return;
     if (isTypesName(name)) this.#stored.set(name.slice(0, -TYPES_NAME.length), (value && textOf(value)) ?? "");
-    else if (!isLeased) this.others.push(name);
+    else this.others.push(name);
+    if (isLeased) this.leased.push(name);
   }
 
   /** False for a flat file of text, unless present keys would give it types. */
@@ -58,8 +58,11 @@ export class FolderTypes {
     return this.#file.isNeeded || this.#file.settings.values().some((name) => this.before.hasTypes(name));
   }
 
-  /** By the whole key. @throws QuorateError DECODE_FAILED if a present key must be kept, but is invalid */
-  values(): Map<string, Uint8Array> {
+  /**
+   * By the whole key. `kept` are changes of settings that will be skipped.
+   * @throws QuorateError DECODE_FAILED if a present key must be kept, but is invalid
+   */
+  values(kept: readonly Change[] = []): Map<string, Uint8Array> {
     const { settings, sections, exceptions } = this.#file;
     const folders = new Map<string, Exceptions>();
     const open = (folder: string): Exceptions => folders.getOrInsertComputed(folder, () => this.#inherited(folder));
@@ -72,6 +75,10 @@ export class FolderTypes {
       if (own.get(local)?.section && sections.has(name)) own.set(local, { section: true, ...exception });
       else if (exception) own.set(local, exception);
       else own.delete(local);
+    }
+    for (const name of kept.map(({ key }) => this.#nameOf(key))) {
+      const exception = this.before.hasTypes(name) ? this.before.exceptionOf(name) : { string: true as const };
+      folders.get(folderOf(name))?.set(name.slice(folderOf(name).length), exception);
     }
     if (this.#intent.keepsNew) this.#keepMeanings(folders);
     return new Map(
@@ -108,19 +115,50 @@ export class FolderTypes {
     }
   }
 
-  /** Whether the file's settings beside this key of types read the same without its change, until their next write. */
-  isDispensable(key: string, { values }: Source): boolean {
-    const folder = (textOf(bytesOf(key.slice(this.#intent.prefix.length))) ?? "").slice(0, -TYPES_NAME.length);
+  /**
+   * Whether all keys get their meaning if only these changes of types are made. A text that is written later may still
+   * pass for a number.
+   */
+  suffice(changes: readonly Change[], { values }: Source, kept: readonly Change[]): boolean {
+    const stored = new Map(this.#stored);
+    for (const { key, value } of changes) {
+      const folder = this.#nameOf(key).slice(0, -TYPES_NAME.length);
+      if (value) stored.set(folder, textOf(value) as string);
+      else stored.delete(folder);
+    }
+    const [before, after] = [this.before, this.#meaningOf(stored)];
     const { settings, sections, exceptions } = this.#file;
-    return [...settings, ...sections].every((name) => {
-      if (folderOf(name) !== folder) return true;
-      const [wanted, present] = [exceptions.get(name) ?? {}, this.before.exceptionOf(name)];
-      if (wanted.name !== present.name || `${wanted.unquoted}` !== `${present.unquoted}`) return false;
-      if (sections.has(name)) return true;
+    const isTyped = (types: DeployedSettings, name: string): boolean =>
+      types.hasTypes(name) && !types.exceptionOf(name).string;
+    const isAlike = (a: Exception, b: Exception): boolean => a.name === b.name && `${a.unquoted}` === `${b.unquoted}`;
+    const stays = (name: string): boolean =>
+      isTyped(before, name) === isTyped(after, name) && isAlike(before.exceptionOf(name), after.exceptionOf(name));
+    const isAsInFile = (name: string): boolean => {
+      const wanted = exceptions.get(name) ?? {};
+      if (!isAlike(wanted, after.exceptionOf(name))) return false;
+      if (!wanted.string) return sections.has(name) || isTyped(after, name);
       const text = textOf(values.get(this.#keyOf(name)) as Uint8Array) as string;
-      const isText = this.before.jsonOf(name, text) === JSON.stringify(text);
-      return wanted.string ? isText : this.before.hasTypes(name) && !present.string;
-    });
+      return after.jsonOf(name, text) === JSON.stringify(text);
+    };
+    const staying = new Set(kept.map(({ key }) => this.#nameOf(key)));
+    for (const name of this.#intent.keepsNew ? this.others : []) if (!settings.has(name)) staying.add(name);
+    return (
+      staying.values().every(stays) && [...settings, ...sections].every((name) => staying.has(name) || isAsInFile(name))
+    );
+  }
+
+  holdsTypes({ key }: Change): boolean {
+    return isTypesName(this.#nameOf(key));
+  }
+
+  #meaningOf(stored: ReadonlyMap<string, string>): DeployedSettings {
+    // A deploy replaces an invalid key, so that must not stop it.
+    const valid = Array.from(stored, ([folder, text]): Setting => [folder + TYPES_NAME, isValid(text) ? text : "[]"]);
+    return new DeployedSettings(valid, this.#above);
+  }
+
+  #nameOf(key: Uint8Array): string {
+    return textOf(key.subarray(this.#intent.prefix.length)) ?? "";
   }
 
   #keyOf(name: string): string {

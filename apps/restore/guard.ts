@@ -75,7 +75,7 @@ function pointsOf({ changes, only }: Guarded, { keys, ranges }: Present): Point[
   const absent = new Set(only ?? changed);
   const points = keys.map(({ name, revision, isLeased }): Point => {
     absent.delete(name);
-    return { name, revision, isLoose: !changed.has(name) && (isLeased || only?.has(name) === false) };
+    return { name, revision, isLoose: only?.has(name) === false || (isLeased && !changed.has(name)) };
   });
   for (const name of absent) points.push({ name, revision: 0n, isLoose: false });
   for (const { to } of ranges.slice(0, -1)) points.push({ name: to as string, revision: 0n, isLoose: true });

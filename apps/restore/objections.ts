@@ -59,7 +59,7 @@ export function objectionsToSource(source: Source, { changes, shared }: Differen
 
 /** No reader could build an object if the plan put a section beside a value of the same name, or the reverse. */
 export function objectionsToShape(file: FileTypes, types: FolderTypes, present: Present, intent: Intent): Objection[] {
-  const values = new Set(intent.keepsNew ? types.others : []);
+  const values = new Set(intent.keepsNew ? types.others : types.leased);
   const sections = new Set<string>();
   for (const name of values) {
     // A slash inside one name of the file begins no section.

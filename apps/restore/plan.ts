@@ -31,46 +31,82 @@ interface Course {
 
 type Types = ReadonlyMap<string, Uint8Array>;
 
+/** The inputs of a plan. `folders` is null unless the source has types. */
+interface Given {
+  readonly source: Source;
+  readonly intent: Intent;
+  readonly present: Present;
+  readonly folders: FolderTypes | null;
+}
+
+interface Judged extends Pick<Plan, "standing" | "forbidden"> {
+  readonly types: Types;
+  readonly wanted: Difference;
+}
+
 /** @throws QuorateError */
 export async function makePlan(kv: BytesKv, source: Source, intent: Intent): Promise<Plan> {
   const present = await readPresent(kv, source, intent);
   const file = source.configuration?.types;
   const folders = file ? new FolderTypes(file, present, intent) : null;
-  const { types, wanted } = compare(source, folders, present, intent);
-  const isJudged = intent.writer === "client" && wanted.changes.length > 0;
-  const standing = isJudged ? await standingOf(kv, wanted.changes) : UNJUDGED;
-  const forbidden = new Map([...standing.forbidden, ...(intent.skipForbidden ? standing.doubtful : [])]);
-  const ofTypes = forbidden.keys().filter(({ key }) => types.has(latin1(key)));
-  const [dispensable, needed] = partition(ofTypes, ({ key }) => folders?.isDispensable(latin1(key), source) ?? false);
-  const skipped = new Set(intent.skipForbidden ? forbidden.keys() : dispensable);
+  const given = { source, intent, present, folders };
+  const first = await judge(kv, given, []);
+  const kept = keptSettings(first, given);
+  // A setting that is skipped must keep its type, too.
+  const judged = folders && kept.length > 0 ? await judge(kv, given, kept) : first;
+  const { types, wanted, standing, forbidden } = judged;
+  const refusedTypes = [...forbidden.keys()].filter((change) => folders?.holdsTypes(change));
+  const spared = refusedTypes.length > 0 ? sparedTypes(judged, given) : [];
+  const skipped = new Set([...(intent.skipForbidden ? forbidden.keys() : []), ...(spared ?? [])]);
   const difference = { ...wanted, changes: wanted.changes.filter((change) => !skipped.has(change)) };
   const objections = [
     ...objectionsToSource(source, difference, intent),
     ...(file && folders ? objectionsToShape(file, folders, present, intent) : []),
-    ...(forbidden.size > skipped.size ? [{ type: "forbidden" } as const] : []),
-    ...ifAny({ type: "types-forbidden", keys: needed.map(({ key }) => key) }),
+    ...(forbidden.keys().some((change) => !skipped.has(change)) ? [{ type: "forbidden" } as const] : []),
+    ...ifAny({ type: "types-forbidden", keys: spared ? [] : refusedTypes.map(({ key }) => key) }),
   ];
   const planned = { ...difference, source, intent, present, standing, forbidden };
   const course = objections.length > 0 ? { ...NO_COURSE, objections } : courseOf(planned, types);
   return { ...planned, ...course };
 }
 
-function partition<T>(items: Iterable<T>, holds: (item: T) => boolean): [T[], T[]] {
-  const { yes = [], no = [] } = Object.groupBy(items, (item) => (holds(item) ? "yes" : "no"));
-  return [yes, no];
+async function judge(kv: BytesKv, given: Given, kept: readonly Change[]): Promise<Judged> {
+  const { types, wanted } = compare(given, kept);
+  const isJudged = given.intent.writer === "client" && wanted.changes.length > 0;
+  const standing = isJudged ? await standingOf(kv, wanted.changes) : UNJUDGED;
+  const forbidden = new Map([...standing.forbidden, ...(given.intent.skipForbidden ? standing.doubtful : [])]);
+  return { types, wanted, standing, forbidden };
 }
 
 function compare(
-  source: Source,
-  folders: FolderTypes | null,
-  present: Present,
-  intent: Intent,
-): { readonly types: Types; readonly wanted: Difference } {
+  { source, folders, present, intent }: Given,
+  kept: readonly Change[],
+): Pick<Judged, "types" | "wanted"> {
   const using = (types: Types) => ({ types, wanted: differenceOf({ source, types }, present, intent) });
-  if (folders?.areNeeded) return using(folders.values());
+  if (folders?.areNeeded) return using(folders.values(kept));
   const plain = using(new Map());
   // Without a key of its own, one above the prefix could change what the parties have approved.
   return folders && intent.writer === "parties" && plain.wanted.changes.length > 0 ? using(folders.values()) : plain;
+}
+
+/** The changes of existing settings that will be skipped. */
+function keptSettings({ forbidden }: Judged, { intent, folders }: Given): Change[] {
+  return intent.skipForbidden
+    ? [...forbidden.keys()].filter((change) => change.present && !folders?.holdsTypes(change))
+    : [];
+}
+
+/**
+ * The changes of types to go without: the forbidden ones, or else all, because one key may have served all folders.
+ * Null if some key would then have the wrong meaning.
+ */
+function sparedTypes(judged: Judged, given: Given): readonly Change[] | null {
+  const { folders, source } = given;
+  const all = judged.wanted.changes.filter((change) => folders?.holdsTypes(change));
+  const suffice = (made: readonly Change[]) => folders?.suffice(made, source, keptSettings(judged, given));
+  if (suffice(all.filter((change) => !judged.forbidden.has(change))))
+    return all.filter((change) => judged.forbidden.has(change));
+  return suffice([]) ? all : null;
 }
 
 const NO_COURSE: Course = { guard: null, steps: [], objections: [] };
@@ -98,6 +134,7 @@ function courseOf(plan: Omit<Plan, keyof Course>, types: Types): Course {
 
 /** The keys to guard, where null is the whole prefix. The first choice that fits into a transaction is taken. */
 function* scopesOf({ source, intent, changes }: Omit<Plan, keyof Course>, types: Types): Generator<Set<string> | null> {
+  if (intent.overwrites) yield new Set(types.keys());
   // Keys that this client must skip are usually another party's, and may change all the time.
   if (!intent.skipForbidden) yield intent.keepsNew ? new Set([...source.values.keys(), ...types.keys()]) : null;
   // Steps would guard no more than this, and one transaction shows no mix.

@@ -47,6 +47,8 @@ export interface Intent {
   readonly expiry?: Pick<ExpiryOptions, "ttl" | "keepTtl">;
   /** Of the keys that had a lease, in seconds. */
   readonly leasedTtl?: number | undefined;
+  /** Other clients' writes of the settings do not stop the plan; only changes of their types do. */
+  readonly overwrites?: boolean;
   readonly allowIncomplete?: boolean | undefined;
   readonly deleteMissing?: boolean | undefined;
   readonly skipForbidden?: boolean | undefined;

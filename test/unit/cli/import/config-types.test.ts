@@ -222,3 +222,11 @@ test("an export refuses a prefix that lacks its slash, and the SDK rounds no int
   const keys = stored("yaml", "id: 1234567890123456789\n").map(([key, value]) => ({ key, value }));
   expect(deployedObject(keys)).toEqual({ id: 1234567890123456789n });
 });
+
+test("an import respects the type and the place of settings that expire", async () => {
+  const { kv, exported } = cluster();
+  await kv("import - --format env --prefix a/ --ttl 600", "ver=1.10\n");
+  await kv("import - --format yaml --prefix a/", "n: 1\n");
+  expect(await exported("a/", " --leased-keys permanent")).toEqual({ ver: "1.10", n: 1 });
+  expect(await kv("import - --format yaml --prefix a/", "ver: {major: 1}\n")).toMatchObject({ code: 2 });
+});

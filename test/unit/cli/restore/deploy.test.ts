@@ -126,3 +126,10 @@ test("a rollback is one transaction, which also guards the keys that it leaves u
   expect(await run("restore --prefix app/ --revision 1 --yes")).toMatchObject({ code: 0, err: "" });
   expect((await kv.page({ limit: 1 })).revision).toBe(4n);
 });
+
+test("a plan that overwrites is not stopped by a write of its settings", async () => {
+  const { kv, finish, valueOfB } = await planned({ keepsNew: true, overwrites: true });
+  await kv.put("app/b", X);
+  await finish();
+  expect(await valueOfB()).toBe("2\n");
+});

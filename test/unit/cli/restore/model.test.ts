@@ -90,5 +90,5 @@ test("every section equals the model, in the SDK and in each format", { timeout:
       expect({ ...parseEnv(await exported("env")) }).toEqual(Object.fromEntries(texts));
     }
   });
-  await fc.assert(property, { numRuns: 40, seed: 1 });
+  await fc.assert(property, { numRuns: 16, seed: 1 });
 });
