@@ -19,7 +19,10 @@ export type Transaction = Extract<JointWrite, { type: "txn" }>;
 /** Bounds the reads that a proposer can cause. Beyond it, keys of types are shown as they are. */
 const CONTEXT_RANGES_MAX = 1_000;
 
-/** Null unless the write only changes single keys of one prefix, and guards a range or writes a key of types. */
+/**
+ * Null unless the write only changes single keys of one folder, and guards a range or writes a key of types. The prefix
+ * ends in a slash: with one that ends inside a name, a proposer could pass off any `NAME.kv-types` as a key of types.
+ */
 export function deployedPrefix(write: JointWrite | null): string | null {
   if (write?.type !== "txn" || write.operations.some(({ type }) => type === "deleteRange")) return null;
   const keys = write.operations.map((operation) => rangeOf(operation).from);
@@ -29,7 +32,7 @@ export function deployedPrefix(write: JointWrite | null): string | null {
   if (!isGuarded && !keys.some((key) => key.endsWith(`/${TYPES_NAME}`))) return null;
   const [first = ""] = ranges.map(({ from }) => from).sort();
   const spansPrefix = ranges.some(({ to }) => to === prefixEnd(first)) && keys.every((key) => key.startsWith(first));
-  const prefix = spansPrefix ? first : commonFolder(keys);
+  const prefix = spansPrefix && first.endsWith("/") ? first : commonFolder(keys);
   return overlaps(rangeOfPrefix(prefix), rangeOfPrefix(RESERVED_PREFIX)) ? null : prefix;
 }
 

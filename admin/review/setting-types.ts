@@ -40,6 +40,9 @@ interface Parsed {
 
 export const isText = ({ json }: Meaning): boolean => json.startsWith('"');
 
+const isCertain = (meaning: Meaning | undefined): meaning is Meaning & { readonly folder: string } =>
+  meaning !== undefined && meaning.folder !== null;
+
 /** Whether a key of types could make this anything but text. */
 export const mayBeTyped = (text: string): boolean => looksTyped(text) || !jsonOfUnquoted(text).startsWith('"');
 
@@ -79,6 +82,9 @@ export function retypedKeys(key: string, { before, after }: Versions): string[] 
   return differingNames(older, newer).map((name) => keyOf(folderOfTypes(key), name));
 }
 
+/** Readers take only the length of a recorded name, so any other than the key's last levels would mislead. */
+const isNameOf = (key: string, name: string): boolean => `/${key}`.endsWith(keyOf("/", name));
+
 export class SettingTypes {
   readonly #prefix: string;
   readonly #keys: ReadonlyMap<string, Versions>;
@@ -117,7 +123,10 @@ export class SettingTypes {
     return { text, json: JSON.stringify(text), exception: {}, folder: null };
   }
 
-  /** Whether the meanings of the known settings say all that the change of this key of types does. */
+  /**
+   * Whether the meanings of the known settings say all that the change of this key of types does, for every reader. It
+   * may only change what it says about single settings in its own folder, and come or go together with its settings.
+   */
   explains(key: string): boolean {
     const { before, after } = this.#keys.get(key) ?? { before: undefined, after: null };
     if (before === undefined || this.#hasDeeperKeys) return false;
@@ -127,20 +136,27 @@ export class SettingTypes {
     if (after && newer && textOf(after) !== exceptionsText(newer.exceptions)) return false;
     const folder = folderOfTypes(key);
     const names = differingNames(older?.exceptions, newer?.exceptions);
-    if (names.some((name) => newer?.exceptions.get(name)?.section)) return false;
-    const endsSection = (name: string): boolean =>
-      !newer?.exceptions.has(name) && JSON.stringify(older?.exceptions.get(name)) === '{"section":true}';
-    const namesSetting = (name: string): boolean => {
-      const setting = keyOf(folder, name);
-      const side = newer?.exceptions.has(name) ? "after" : "before";
-      return this.meaningOf(setting, side)?.folder === folder && this.#isShown(setting);
-    };
-    if (!names.every((name) => endsSection(name) || namesSetting(name))) return false;
-    if (older && newer && !names.some(endsSection)) return names.length > 0;
-    // A key or a section that comes or goes also changes the settings that it does not name.
-    const settings = this.#settingsIn.get(folder) ?? [];
-    const existing = settings.filter((each) => this.#keys.get(each)?.before !== null || this.#keys.get(each)?.after);
-    return this.#isListed(folder) && existing.length > 0 && existing.every((each) => this.#isShown(each));
+    if (!names.every((name) => this.#isOfOneSetting(folder, name, older, newer))) return false;
+    if (older && newer) return names.length > 0;
+    // A setting that stays would get its type and its levels from another key, which may even lie above the prefix.
+    const settings = (this.#settingsIn.get(folder) ?? []).filter((each) => this.#has(each, "before", "after"));
+    const comesOrGoes = (each: string): boolean =>
+      !this.#has(each, "after") || (newer !== undefined && !this.#has(each, "before"));
+    const areShown = settings.every((each) => comesOrGoes(each) && this.#isShown(each));
+    return this.#isListed(folder) && settings.length > 0 && areShown;
+  }
+
+  /** Whether the key may exist on one of these sides. */
+  #has(key: string, ...sides: Side[]): boolean {
+    return sides.some((side) => this.#keys.get(key)?.[side] !== null);
+  }
+
+  /** Whether the change of this name's exception concerns only one setting, whose entry shows it. */
+  #isOfOneSetting(folder: string, name: string, older: Parsed | undefined, newer: Parsed | undefined): boolean {
+    const [key, was, is] = [keyOf(folder, name), older?.exceptions.get(name), newer?.exceptions.get(name)];
+    if (name.includes("/") || was?.section || is?.section) return false;
+    if ([was, is].some((each) => each?.name !== undefined && !isNameOf(key, each.name))) return false;
+    return this.meaningOf(key, is ? "after" : "before")?.folder === folder && this.#isShown(key);
   }
 
   /** Whether a reader of the setting's entry, or of a review that needs none, knows its type from now on. */
@@ -149,9 +165,7 @@ export class SettingTypes {
     if (before === undefined) return false;
     if (after === null) return true;
     const [older, newer] = [this.meaningOf(key, "before"), this.meaningOf(key, "after")];
-    const isCertain = (meaning: Meaning | undefined): boolean =>
-      meaning !== undefined && (meaning.folder !== null || !mayBeTyped(meaning.text));
-    if (!newer || !isCertain(newer) || (before !== null && !isCertain(older))) return false;
+    if (!isCertain(newer) || (before !== null && !isCertain(older))) return false;
     // Text that is not marked as such takes another type after a put, which its entry would not show.
     const wasUnmarked = older !== undefined && isText(older) && !older.exception.string;
     return !isText(newer) || newer.exception.string === true || wasUnmarked;

@@ -34,7 +34,7 @@ export function settingsLines(
     return { key, before, after, isWritten, isPinned: true };
   });
   return linesOf(
-    settingsDifference(latin1(prefix), known, () => isComplete),
+    settingsDifference(latin1(prefix), known, () => isComplete, { isPreview: true }),
     { values },
   );
 }
@@ -46,11 +46,15 @@ export function linesOf(
   return [...[...entries, ...unexplained].flatMap((entry) => (values ? entry.lines : entry.withoutValues)), ...closing];
 }
 
-/** `isListed` tells whether `known` has every key under a folder. */
+/**
+ * `isListed` tells whether `known` has every key under a folder. A review cannot know the types above the prefix,
+ * whereas the deploy behind a preview has read them, and writes its own if they would apply.
+ */
 export function settingsDifference(
   prefix: string,
   known: readonly KeyChange[],
   isListed: (folder: string) => boolean,
+  { isPreview = false } = {},
 ): SettingsDifference {
   const sorted = known.map((change) => [latin1(change.key), change] as const).sort(([a], [b]) => (a < b ? -1 : 1));
   // A value that no comparison pins can be another one at the execution.
@@ -69,7 +73,9 @@ export function settingsDifference(
       continue;
     }
     const [older, newer] = [types.meaningOf(key, "before"), types.meaningOf(key, "after")];
-    if (change.isWritten || (older && newer && differs(older, newer))) entries.push(settingEntry(change, older, newer));
+    const checked = isPreview || newer?.folder !== null ? newer : undefined;
+    if (change.isWritten || (older && newer && differs(older, newer)))
+      entries.push(settingEntry(change, older, checked));
     else if (older && newer?.exception.string && !older.exception.string) marked++;
   }
   const isEmpty = entries.length + unexplained.length === 0;

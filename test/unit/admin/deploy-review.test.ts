@@ -64,7 +64,7 @@ test("a deploy reads as its guard and the keys that are added, changed and remov
       22: user22
       23: user23
       (17 unchanged lines)
-  + "app/new" = "2"
+  + "app/new" = "2"; its type is unchecked
   - "app/old", was "1"
   note: 3 settings: 1 added, 1 changed, 1 removed
 `);

@@ -9,7 +9,14 @@ import { screenText } from "../../../cli/proposal/text.ts";
 import { compare, op } from "../../../client/kv/operations.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { DeployedSettings, type Exception, exceptionsText } from "../../../protocol/config/deployed-settings.ts";
+import {
+  DeployedSettings,
+  type Exception,
+  exceptionsText,
+  folderEnds,
+  type Level,
+  parseExceptions,
+} from "../../../protocol/config/deployed-settings.ts";
 import { renderProposal } from "../apps/console/proposal-page.ts";
 import { testIo } from "../cli/streams.ts";
 import { Shared } from "../service/rules/fixture.ts";
@@ -44,11 +51,17 @@ function previewOf(before: Keys, after: Keys, { values = true, isComplete = true
   return settingsLines(utf8("c/"), keys, { values, isComplete });
 }
 
-async function reviewOf(before: Keys, after: Keys, { isGuarded = true, isDone = false } = {}): Promise<Review> {
+/** The write guards the keys that begin with `under`. */
+async function reviewOf(
+  before: Keys,
+  after: Keys,
+  { isGuarded = true, isDone = false, under = "" } = {},
+): Promise<Review> {
   const cluster = new Shared();
-  const old = Object.entries(before);
-  for (const [name, value] of old) cluster.tries("bob", put(`c/${name}`, value));
-  const all = compare({ prefix: "c/" });
+  const old = Object.entries(before).filter(([name]) => name.startsWith(under));
+  for (const [name, value] of [...old, ...Object.entries(before).filter(([name]) => !name.startsWith(under))])
+    cluster.tries("bob", put(`c/${name}`, value));
+  const all = compare({ prefix: `c/${under}` });
   const step = jointStep({
     type: "write",
     compare: false,
@@ -92,6 +105,12 @@ test.each<[string, Keys, Keys, string[]]>([
   ["a new section", BASE, { ...BASE, "log/.kv-types": "[]", "log/level": "3" }, ['+ "c/log/level" = 3']],
   ["a removed section", BASE, without(BASE, "db/"), ['- "c/db/host", was "db1"', '- "c/db/tls", was true']],
   [
+    "a name with a slash",
+    BASE,
+    { ...BASE, "a/.kv-types": typesOf({ b: { name: "a/b" } }), "a/b": "1" },
+    ['+ "c/a/b" = 1; its name in the file is "a/b"'],
+  ],
+  [
     "a spelling of YAML",
     BASE,
     { ...BASE, ".kv-types": typesOf({ city: { ...TEXT, unquoted: ["no"] } }), city: "no" },
@@ -111,6 +130,7 @@ test.each<[string, Keys]>([
   ["gains a section", { ".kv-types": typesOf({ city: TEXT, other: { section: true } }) }],
   ["renames a section", { ".kv-types": typesOf({ city: TEXT, db: { name: "x/db" } }) }],
   ["marks a setting of a folder with its own key", { ".kv-types": texts("city", "db/tls") }],
+  ["records a name that the key does not have", { ".kv-types": typesOf({ city: TEXT, port: { name: "x" } }) }],
   ["is all that a new folder has", { "x/.kv-types": "[]" }],
 ])("a key of types is shown if it %s", async (_, change) => {
   const after = { ...BASE, ...change };
@@ -127,12 +147,113 @@ test("a key of types is shown if it retypes settings that the review does not kn
   expect(partial.join()).toContain('+ "c/db/.kv-types"');
 });
 
-test("a preview says so if the keys of 0.9.0 are replaced without a change of meaning", () => {
-  const before = { ...without(BASE, "db/.kv-types"), ".kv-types": typesOf({ db: { section: true } }) };
-  expect(previewOf(before, BASE)).toEqual([
-    "(no setting changes; 2 keys of types will be rewritten)",
-    "(2 unchanged text settings will also stay text after a put)",
+test("a preview says so if only the marks of text change", () => {
+  expect(previewOf({ ...BASE, ".kv-types": "[]" }, BASE)).toEqual([
+    "(no setting changes; 1 key of types will be rewritten)",
+    "(1 unchanged text setting will also stay text after a put)",
   ]);
+});
+
+test("a guard that ends inside a name makes no key of types", async () => {
+  const flat = await reviewOf({ host: "x" }, { host: "x", "s.kv-types": "[]", skipVerify: "false" }, { under: "s" });
+  expect(linesIn(flat)).toEqual([
+    '+ "c/s.kv-types" = "[]"; its type is unchecked',
+    '+ "c/skipVerify" = "false"; its type is unchecked',
+  ]);
+  const typed = await reviewOf(BASE, { ...BASE, "v.kv-types": texts("ersion"), version: "1.10" }, { under: "v" });
+  expect(linesIn(typed).join()).toMatch(/"c\/v.kv-types".*"c\/version" = "1.10"; its type is unchecked/);
+});
+
+test.each([
+  ["v", "version"],
+  ["log/", "log/version"],
+])("a type that a key outside the guard %j can set is unchecked", async (under, name) => {
+  const before = { ".kv-types": typesOf({ log: { section: true } }) };
+  const review = await reviewOf(before, { ...before, [name]: "1.10" }, { under });
+  expect(linesIn(review)).toEqual([`+ "c/${name}" = "1.10"; its type is unchecked`]);
+});
+
+test("the preview of a flat file of text has no remarks", () => {
+  expect(previewOf({}, { pin: "1234" })).toEqual(['+ "c/pin" = "1234"']);
+});
+
+const SECTION = { section: true } as const;
+
+test.each<[string, Keys, Keys, string]>([
+  [
+    "hides the name of a section",
+    { ".kv-types": typesOf({ "api/admin": { ...SECTION, name: "api/admin" } }), "api/admin/auth": "true" },
+    { "api/.kv-types": typesOf({ "admin/auth": {} }) },
+    "",
+  ],
+  [
+    "hides a name above the prefix",
+    { ".kv-types": typesOf({ db: SECTION, "db/a/b": { name: "a/b" } }), "db/a/b": "deny" },
+    { "db/a/.kv-types": texts("b") },
+    "db/a/",
+  ],
+  [
+    "replaces the mark of a section",
+    { ".kv-types": typesOf({ db: SECTION }), "db/skipVerify": "false" },
+    { ".kv-types": texts("db"), db: "x" },
+    "",
+  ],
+  [
+    "gives types to the readers of a section",
+    { ".kv-types": typesOf({ db: SECTION }), "db/tls": "true" },
+    { "db/.kv-types": "[]", "db/tls": "false" },
+    "",
+  ],
+])("over a deploy of 0.9.0, a key of types is shown if it %s", async (_, before, change, under) => {
+  const review = await reviewOf(before, { ...before, ...change }, { under });
+  expect(linesIn(review).join("\n")).toContain(`"c/${Object.keys(change)[0]}"`);
+});
+
+/** The levels and the JSON of one setting, for a reader of `folder` who may or may not read the types above it. */
+function readAs(keys: Keys, name: string, folder: string, readsAbove: boolean): string {
+  const end = folderEnds(folder).findLast((each) => keys[`${folder.slice(0, each)}.kv-types`] !== undefined);
+  const exceptions = parseExceptions("", keys[`${folder.slice(0, end)}.kv-types`] ?? "[]");
+  const above = readsAbove && end !== undefined ? { exceptions, path: folder.slice(end) } : null;
+  const inside = Object.entries(keys)
+    .filter(([key]) => key === name || (key.startsWith(folder) && key.endsWith(".kv-types")))
+    .map(([key, text]) => [key.slice(folder.length), text] as const);
+  const settings = new DeployedSettings(inside, above);
+  const levels = (content: Level["content"]): string[] =>
+    typeof content === "string"
+      ? [settings.jsonOf(name.slice(folder.length), content)]
+      : [...content].flatMap(([own, level]) => [own, ...levels(level.content)]);
+  return levels(settings.nest()).join(" ");
+}
+
+test("if all keys of types are folded, a setting without an entry stays the same for every reader", async () => {
+  const settings = ["d/a", "d/e", "d/e/a", "d/e/f/a"];
+  const exception = fc.constantFrom<Exception>(TEXT, TEXT, {}, SECTION, { name: "e/a" }, { ...SECTION, name: "e/f" });
+  const types = (...names: string[]) =>
+    fc.dictionary(fc.constantFrom(...names), exception, { maxKeys: 2 }).map(typesOf);
+  const inner = {
+    "d/.kv-types": types("a", "e", "e/a", "e/f"),
+    "d/e/.kv-types": types("a", "f", "f/a"),
+    ...Object.fromEntries(settings.map((name) => [name, fc.constantFrom("1", "x")])),
+  };
+  const state = fc.record({ ".kv-types": types("d", "d/e/a", "d/e/f"), ...inner }, { requiredKeys: [] });
+  const edits = fc.subarray(Object.keys(inner), { minLength: 1, maxLength: 3 });
+  let folded = 0;
+  const guards = fc.constantFrom("", "d", "d/", "d/e/");
+  const property = fc.asyncProperty(state, state, edits, guards, async (before: Keys, other: Keys, edited, under) => {
+    const isEdited = ([name]: [string, string]): boolean => edited.includes(name) && name.startsWith(under);
+    const kept = Object.entries(before).filter((entry) => !isEdited(entry));
+    const after = Object.fromEntries([...kept, ...Object.entries(other).filter(isEdited)]);
+    fc.pre(namesIn(before, after).some((name) => name.endsWith(".kv-types") && before[name] !== after[name]));
+    const shown = linesIn(await reviewOf(before, after, { under })).join("\n");
+    if (shown.includes('.kv-types"')) return;
+    folded++;
+    for (const name of settings.filter((each) => !shown.includes(`"c/${each}"`)))
+      for (const folder of folderEnds(name).map((end) => name.slice(0, end)))
+        for (const readsAbove of [true, false])
+          expect(readAs(after, name, folder, readsAbove)).toBe(readAs(before, name, folder, readsAbove));
+  });
+  await fc.assert(property, { numRuns: 500, seed: 151 });
+  expect(folded).toBeGreaterThan(10);
 });
 
 test("whatever changes its meaning has an entry, unless a key of types is shown", async () => {
