@@ -4,6 +4,7 @@ import { ownProposer } from "../../admin/route/submission.ts";
 import type { AdministratorKey } from "../../admin/signers/signer.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { connectingKey } from "../signers/connecting.ts";
+import { writeErr } from "../terminal/io.ts";
 import { administratorFiles, administratorsOf } from "../view/administrators.ts";
 import { type Command, governed } from "./connection.ts";
 
@@ -14,9 +15,14 @@ const NO_CLIENT = /^(?:KEY_FILE_|REFUSED$|NOT_PERMITTED$)/;
 export async function proposingKeys(command: Command): Promise<readonly AdministratorKey[]> {
   const { adminKey } = command.options;
   const hasAdministrator = administratorFiles(command.cluster, adminKey) !== undefined;
-  const client =
-    adminKey || (hasAdministrator && command.globals.identity === undefined) ? null : await proposingClient(command);
+  const isNamed = command.globals.identity !== undefined;
+  const client = adminKey || (hasAdministrator && !isNamed) ? null : await proposingClient(command, isNamed);
   if (client) return [client];
+  if (hasAdministrator && isNamed && !adminKey)
+    writeErr(
+      command.io,
+      "kv: the client's key may not propose, so the administrator's key signs, which counts as a vote\n",
+    );
   return await administratorsOf(command, adminKey).catch((error: unknown) => {
     if (hasAdministrator || !(error instanceof QuorateError)) throw error;
     const message = `${error.message}, or with --identity a client that may propose (kv client add --may-propose)`;
@@ -24,7 +30,8 @@ export async function proposingKeys(command: Command): Promise<readonly Administ
   });
 }
 
-async function proposingClient(command: Command): Promise<AdministratorKey | null> {
+/** A named key that is expired, revoked or mistyped must not turn a pipeline's push into a vote. */
+async function proposingClient(command: Command, isNamed: boolean): Promise<AdministratorKey | null> {
   try {
     const key = await connectingKey(command, []);
     const found = await governed(command, { keys: [key] }, ({ route }) =>
@@ -32,7 +39,7 @@ async function proposingClient(command: Command): Promise<AdministratorKey | nul
     );
     return found && key;
   } catch (error) {
-    if (error instanceof QuorateError && NO_CLIENT.test(error.code)) return null;
+    if (!isNamed && error instanceof QuorateError && NO_CLIENT.test(error.code)) return null;
     throw error;
   }
 }

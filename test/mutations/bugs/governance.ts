@@ -510,8 +510,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: what does not fit the screen is printed above it",
     foundBy: "test/unit/admin/screen-properties.test.ts",
     file: "cli/proposal/text.ts",
-    find: " || screen.some(isAbridged)",
-    replace: "",
+    find: "if (!screen.some(isAbridged))",
+    replace: "if (screen.length > 0)",
   },
   {
     name: "revoked-id-approved-unseen",
@@ -716,8 +716,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "11: a difference leaves out lines only if a comparison pins the old value",
     foundBy: "test/unit/admin/deploy-review.test.ts",
-    file: "admin/review/joint-words.ts",
-    find: "before && pinned(range)",
+    file: "admin/review/entries.ts",
+    find: "before && isPinned",
     replace: "before",
   },
   {

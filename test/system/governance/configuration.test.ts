@@ -56,6 +56,8 @@ test.skipIf(process.platform !== "linux")(
     expect(await alice.run("kv restore settings.yaml --prefix config/ --yes", env)).toMatchObject({
       stderr: expect.stringContaining("add --propose"),
     });
+    const mistyped = await alice.run("kv put config/x 1 --propose --identity missing.key", env);
+    expect([mistyped.code === 0, mistyped.stderr]).toEqual([false, expect.stringContaining("missing.key")]);
     const propose = async () => JSON.parse((await deploy("--propose -o json")).stdout.split("\n")[0] ?? "");
     const { id, review } = await propose();
     expect([review.warnings, review.risks]).toEqual([[], []]);
