@@ -12,17 +12,15 @@ import { type Command, governed } from "./connection.ts";
 const NO_CLIENT = /^(?:KEY_FILE_|REFUSED$|NOT_PERMITTED$)/;
 
 /** `--admin-key`; else `--identity` if it may propose; else admin.key; else client.key if it may propose. */
-export async function proposingKeys(command: Command): Promise<readonly AdministratorKey[]> {
+export async function proposingKeys(command: Command, { isWrite = true } = {}): Promise<readonly AdministratorKey[]> {
   const { adminKey } = command.options;
   const hasAdministrator = administratorFiles(command.cluster, adminKey) !== undefined;
-  const isNamed = command.globals.identity !== undefined;
+  // Only writes are a client's business.
+  const isNamed = isWrite && command.globals.identity !== undefined;
   const client = adminKey || (hasAdministrator && !isNamed) ? null : await proposingClient(command, isNamed);
   if (client) return [client];
   if (hasAdministrator && isNamed && !adminKey)
-    writeErr(
-      command.io,
-      "kv: the client's key may not propose, so the administrator's key signs, which counts as a vote\n",
-    );
+    writeErr(command.io, "kv: the client's key may not propose, so the administrator's key signs\n");
   return await administratorsOf(command, adminKey).catch((error: unknown) => {
     if (hasAdministrator || !(error instanceof QuorateError)) throw error;
     const message = `${error.message}, or with --identity a client that may propose (kv client add --may-propose)`;

@@ -66,7 +66,8 @@ export async function proposeChange(command: Command, change: ChangeSource): Pro
     const { review } = await previewDraft(command, change);
     return await printDryRun(command, { text: screenText(command, review), json: { review } });
   }
-  await governed(command, { keys: await proposingKeys(command) }, ({ route }) => proposeOn(command, route, change));
+  const keys = await proposingKeys(command, { isWrite: typeof change !== "function" && change.type === "write" });
+  await governed(command, { keys }, ({ route }) => proposeOn(command, route, change));
 }
 
 /** Like `proposeChange`, on an open connection and without a dry run. */
