@@ -4,7 +4,7 @@
  * Guarantees:
  * 1. `post` and `read` each need a quorum. So a correct member that confirmed a ballot is among those that are read.
  * 2. A member counts for `read` only after it has delivered what it listed. It is not asked again after a false ballot.
- * 3. A faulty member costs a bounded wait, and no more than the administrators' quotas in bytes. A ballot that several
+ * 3. A faulty member costs a bounded wait, and no more bytes than a correct one may keep. A ballot that several
  *    members list is fetched once, unless the first is slow.
  */
 
@@ -41,7 +41,7 @@ import {
   type PostOutcome,
   pageOf,
 } from "../../protocol/governance/ballot-requests.ts";
-import type { Proposer } from "../../protocol/governance/proposers.ts";
+import { outlasting, type Proposer } from "../../protocol/governance/proposers.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
 import type { MemberRequest, MemberRequests } from "../members/member-requests.ts";
 import { withinRights } from "./client-ballots.ts";
@@ -189,7 +189,10 @@ export class BallotBox {
     return { text: "request was cancelled", kind: "passing" };
   }
 
-  /** Ignores ballots of other keys than administrators and proposers, which a member in another state may list. */
+  /**
+   * Ignores ballots of other keys than administrators and proposers, which a member in another state may list, except
+   * those that outlast a right.
+   */
   async #headsOf(member: Member, reading: Reading): Promise<BallotHead[] | Failure> {
     const wait = { timeoutMs: reading.timeoutMs, signal: reading.ended.signal };
     const body = await this.#ask(member, {
@@ -211,11 +214,12 @@ export class BallotBox {
     // Without the list, a withdrawal could go unnoticed, so this member must not count.
     if (proposers === null) return UNCHECKED;
     const clients = new Set(proposers.map(({ signKey }) => latin1(signKey)));
-    const heads = withinQuota(all, nowMs).filter(
+    const { current = [], former = [] } = Object.groupBy(
+      withinQuota(all, nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS),
       (head) =>
-        (isAdministrators(head) || (!isVote(head) && clients.has(latin1(head.administrator)))) &&
-        nowMs <= head.notAfterMs + BALLOT_KEPT_MS,
+        isAdministrators(head) || (!isVote(head) && clients.has(latin1(head.administrator))) ? "current" : "former",
     );
+    const heads = [...current, ...outlasting(former, current)];
     return heads.every((head) => this.#isGenuine(head, reading)) ? heads : FALSE_BALLOT;
   }
 

@@ -34,7 +34,9 @@ export const POST_PATH = "/governance/ballots/post";
 export const ALL_KINDS: Uint8Array = Uint8Array.of(1);
 
 const SLOT_BYTES = 64;
-const HEADS_MAX = (ADMINISTRATORS_MAX + ALL_PROPOSERS_MAX) * (BALLOTS_MAX + WITHDRAWALS_MAX);
+/** Each approval can keep a submission and a withdrawal of former proposers. */
+const OUTLASTING_MAX = 2 * ADMINISTRATORS_MAX * BALLOTS_MAX;
+const HEADS_MAX = (ADMINISTRATORS_MAX + ALL_PROPOSERS_MAX) * (BALLOTS_MAX + WITHDRAWALS_MAX) + OUTLASTING_MAX;
 export const HEADS_BYTES_MAX = HEADS_MAX * BALLOT_HEAD_BYTES;
 /** Maximum ballots per fetch request. Their total size is at most `BALLOT_BYTES_MAX`. */
 export const FETCHED_MAX = 64;

@@ -7,6 +7,7 @@ import { bytes, type Infer, list, record } from "../base/codec.ts";
 import { decoded, isRejection } from "../base/errors.ts";
 import { ADMINISTRATORS_MAX, PROPOSER_PREFIX_BYTES_MAX, PROPOSER_PREFIXES_MAX, PROPOSERS_MAX } from "../base/limits.ts";
 import { covers, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../store/key-ranges.ts";
+import { type BallotHead, isVote } from "./ballot.ts";
 import { decodeJointWrite } from "./joint-write.ts";
 import type { Proposal } from "./proposal.ts";
 import { read } from "./reads.ts";
@@ -28,6 +29,20 @@ export const PROPOSERS_READ = read("proposers", record({}), list(proposer, { max
 
 export function proposerWith(proposers: readonly Proposer[], signKey: Uint8Array): Proposer | undefined {
   return proposers.find((each) => sameBytes(each.signKey, signKey));
+}
+
+/**
+ * Those ballots of former proposers that outlast the right: for each proposal that one of `votes` approves, the
+ * earliest submission and the earliest withdrawal. So the administrators' quotas bound them, however many keys there
+ * were.
+ */
+export function outlasting(former: readonly BallotHead[], votes: readonly BallotHead[]): BallotHead[] {
+  const subjectOf = ({ id, notAfterMs }: BallotHead): string => id + notAfterMs;
+  const approved = new Set(votes.filter(({ vote }) => vote === "approve").map(subjectOf));
+  const latestFirst = former
+    .filter((head) => !isVote(head) && approved.has(subjectOf(head)))
+    .sort((a, b) => b.castMs - a.castMs || (latin1(a.administrator) < latin1(b.administrator) ? 1 : -1));
+  return [...new Map(latestFirst.map((head) => [head.vote + subjectOf(head), head])).values()];
 }
 
 /** Whether the proposal is one joint write that changes keys, and writes and compares only under the prefixes. */

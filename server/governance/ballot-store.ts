@@ -8,6 +8,7 @@
  * 3. Each administrator has its own quota and its own queue of writes, so it can neither evict nor delay another's
  *    ballots. So has each client that may propose.
  * 4. A submission is kept only if it stays under its client's prefixes.
+ * 5. A client without the right adds nothing. What it posted before stays only as far as `outlasting` allows.
  */
 
 import { bytesOf, type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
@@ -32,7 +33,7 @@ import {
 } from "../../protocol/governance/ballot.ts";
 import type { PostOutcome } from "../../protocol/governance/ballot-requests.ts";
 import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX } from "../../protocol/governance/proposal.ts";
-import { type Proposer, proposerWith, staysUnder } from "../../protocol/governance/proposers.ts";
+import { outlasting, type Proposer, proposerWith, staysUnder } from "../../protocol/governance/proposers.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -73,16 +74,17 @@ export class BallotStore {
   }
 
   /**
-   * The heads of the ballots of current administrators and proposers. Deletes expired ballots.
+   * The heads of the ballots of current administrators and proposers, and those that outlast a right. Deletes expired
+   * ballots.
    * @throws if the directory is unreadable
    */
   async heads(): Promise<BallotHead[]> {
     await this.#load();
     const { chain } = this.#options;
-    const proposers = this.#options.proposers();
+    const dropped = this.#dropped();
     const heads: BallotHead[] = [];
     for (const [name, shelf] of this.#shelves) {
-      const kept = this.#kept(shelf, proposers);
+      const kept = this.#kept(shelf, dropped);
       if (kept.length < shelf.heads.size && shelf.waiting === 0) await this.#enqueue(shelf, () => this.#trim(shelf));
       // Another call may have replaced the shelf meanwhile.
       if (shelf.heads.size === 0 && shelf.waiting === 0 && this.#shelves.get(name) === shelf)
@@ -175,18 +177,32 @@ export class BallotStore {
    * The ballots to keep. Votes of unknown keys stay, because after `kv recover` the replica may not know all
    * views yet.
    */
-  #kept({ key, heads }: Shelf, proposers: readonly Proposer[] | null): BallotHead[] {
+  #kept({ key, heads }: Shelf, dropped: ReadonlySet<BallotHead>): BallotHead[] {
     if (heads.size === 0) return [];
     const [chain, nowMs] = [this.#options.chain(), this.#options.nowMs()];
     const keepsVotes = !isFormer(chain, key);
-    const keepsOthers =
-      proposers === null || administers(chain.newest, key) || proposerWith(proposers, key) !== undefined;
-    const wanted = [...heads.values()].filter((head) => (isVote(head) ? keepsVotes : keepsOthers));
+    const wanted = [...heads.values()].filter((head) => (isVote(head) ? keepsVotes : !dropped.has(head)));
     return withinQuota(wanted, nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS);
   }
 
+  /** The submissions and withdrawals that end with their key's seat or right. */
+  #dropped(): Set<BallotHead> {
+    const [chain, proposers] = [this.#options.chain(), this.#options.proposers()];
+    if (proposers === null) return new Set();
+    const headsOn = (shelves: readonly Shelf[]): BallotHead[] => shelves.flatMap(({ heads }) => [...heads.values()]);
+    const { seated = [], others = [] } = Object.groupBy(this.#shelves.values(), ({ key }) =>
+      administers(chain.newest, key) ? "seated" : "others",
+    );
+    const former = others.filter(({ key }) => !proposerWith(proposers, key));
+    if (former.length === 0) return new Set();
+    const clients = former.filter(({ key }) => !isFormer(chain, key));
+    const dropped = new Set(headsOn(former));
+    for (const head of outlasting(headsOn(clients), headsOn(seated))) dropped.delete(head);
+    return dropped;
+  }
+
   async #trim(shelf: Shelf): Promise<void> {
-    const kept = new Set(this.#kept(shelf, this.#options.proposers()));
+    const kept = new Set(this.#kept(shelf, this.#dropped()));
     const ended = [...shelf.heads].filter(([, head]) => !kept.has(head)).map(([slot]) => slot);
     for (const slot of ended) shelf.heads.delete(slot);
     for (const slot of ended) await this.#remove(nameOf(slot));

@@ -68,6 +68,10 @@ class Pipelines extends NamedParties {
     return key;
   }
 
+  revoke(key: Identity): string {
+    return this.run({ type: "revokeClient", client: bytesOf(clientIdOf(crypto, key)) });
+  }
+
   submission(by: Identity, proposal: Proposal): Ballot {
     return castSubmission(crypto, proposal, this.caster(by));
   }
@@ -125,7 +129,7 @@ describe("the right to propose", () => {
     await propose(cluster.route(key), put("config/a"), WAIT);
     cluster.restart();
     expect(await cluster.list()).toHaveLength(1);
-    expect(cluster.run({ type: "revokeClient", client: bytesOf(clientIdOf(crypto, key)) })).toBe("clientChanged");
+    expect(cluster.revoke(key)).toBe("clientChanged");
     expect(await cluster.list()).toEqual([]);
     expect(cluster.files(0).content.size).toBe(0);
   });
@@ -262,6 +266,48 @@ describe("a withdrawal", () => {
     const cluster = new Pipelines();
     const proposal = await cluster.approved(cluster.proposal(put("other/a")), [0]);
     await cluster.client().box.post([cluster.withdrawal(cluster.pipeline(), proposal)], WAIT);
+    expect((await cluster.info(proposal)).withdrawals).toEqual([]);
+  });
+
+  test.each<[string, (cluster: Pipelines, key: Identity) => string]>([
+    ["ends", (cluster, key) => cluster.revoke(key)],
+    ["moves to another prefix", (cluster, key) => cluster.add(key, { propose: ["other/"], read: ["other/"] })],
+  ])("of an approved proposal stays when its client's right %s", async (_, change) => {
+    const cluster = new Pipelines();
+    const key = cluster.pipeline();
+    const [proposal, later] = [cluster.proposal(put("config/a")), cluster.proposal(put("config/b"))];
+    await cluster.client().box.post([cluster.submission(key, proposal), cluster.withdrawal(key, proposal)], WAIT);
+    for (const each of [proposal, later]) await cluster.approved(each, THREE);
+    expect(change(cluster, key)).toBe("clientChanged");
+    await cluster.list();
+    cluster.restart();
+    expect(await cluster.info(proposal)).toMatchObject({ withdrawals: [{}], client: {} });
+    const route = cluster.route(cluster.administrator(0));
+    const found = await findProposal(route, cluster.idOf(proposal), WAIT);
+    await expect(finishTally(route, found, WAIT)).rejects.toMatchObject({ detail: { reason: "WITHDRAWN" } });
+    expect(await cluster.store(0).post(cluster.submission(key, later))).not.toBe("kept");
+    await cluster.store(0).post(cluster.withdrawal(key, later));
+    expect((await cluster.info(later)).withdrawals).toEqual([]);
+  });
+
+  test("is kept once for all former proposers", async () => {
+    const cluster = new Pipelines();
+    const proposal = await cluster.approved(cluster.proposal(put("config/a")), [0]);
+    for (let round = 0; round < 3; round++) {
+      const key = cluster.pipeline();
+      await cluster.client().box.post([cluster.submission(key, proposal), cluster.withdrawal(key, proposal)], WAIT);
+      cluster.revoke(key);
+    }
+    expect((await cluster.info(proposal)).withdrawals).toHaveLength(1);
+    expect(cluster.files(0).content.size).toBe(3);
+  });
+
+  test("of a key without the right does not count for what no client may propose", async () => {
+    const cluster = new Pipelines();
+    const key = cluster.pipeline();
+    const proposal = await cluster.approved(cluster.proposal({ type: "limitClients", maxClients: 9 }), [0]);
+    await cluster.client().box.post([cluster.withdrawal(key, proposal)], WAIT);
+    cluster.revoke(key);
     expect((await cluster.info(proposal)).withdrawals).toEqual([]);
   });
 
