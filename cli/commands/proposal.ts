@@ -15,7 +15,7 @@ import {
   withWait,
 } from "../proposal/options.ts";
 import { jsonFor } from "../proposal/values.ts";
-import { type Io, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 
 const PROPOSAL_JSON =
@@ -247,13 +247,14 @@ function exportCommand(io: Io): Command {
     )
     .action(async (word: string, file: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { linesText, ownCommand } = await import("../proposal/text.ts");
+      const { exportWarnings, linesText, ownCommand } = await import("../proposal/text.ts");
       const { writeNameProofs } = await import("../proposal/name-proofs.ts");
       requireReplaceable(file, "proposal");
       const { id, proofs } = await reading(invocation, options, async (governance) => {
         const info = await governance.get(word);
         const text = await governance.export(info.id);
         writeOutput(io, file, text, { isPrivate: true });
+        for (const warning of exportWarnings(info)) writeErr(io, `${warning}\n`);
         return { id: info.id, proofs: await writeNameProofs(io, governance, { path: file, text }) };
       });
       const name = outputName(file);

@@ -1,5 +1,6 @@
 /** Reads and signs the file that `kv proposal export` writes. Signing works offline. */
 
+import { withAdvice } from "../../admin/ballots/advice.ts";
 import {
   PROPOSAL_FILE_BYTES_MAX,
   proposalFileText,
@@ -10,6 +11,7 @@ import { offlineReviewOf, proofLines } from "../../admin/review/offline.ts";
 import { consent } from "../../admin/route/draft.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { systemCause } from "../../platform/system-cause.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -41,7 +43,13 @@ export async function signProposalFile(command: Command, path: string, bytes: Ui
   let file = readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(command.cluster) });
   const { proposal, chain, names: claimed } = file;
   const proven = readProvenNames(command, { path, file });
-  const review = offlineReviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), chain, claimed, proven });
+  const rejections = file.ballots
+    .filter(({ vote }) => vote === "reject")
+    .map(({ administrator, castMs }) => ({ key: hex(administrator), castMs }))
+    .map((voter) => ({ ...voter, name: proven.get(voter.key)?.name ?? null }));
+  const offline = offlineReviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), chain, claimed, proven });
+  // A file carries no withdrawals, because release 0.9.0 could not read it.
+  const review = withAdvice(offline, { rejections, withdrawals: [] });
   const unknown = [
     ...proofLines(proven),
     UNKNOWN,

@@ -1,6 +1,6 @@
 /** Formats proposals, and the next steps for the user or the other parties. */
 
-import { votersText } from "../../admin/ballots/advice.ts";
+import { type Advice, votersText } from "../../admin/ballots/advice.ts";
 import { isOpen } from "../../admin/ballots/progress.ts";
 import type { ProposalInfo } from "../../admin/ballots/proposal-info.ts";
 import { isAbridged } from "../../admin/review/effects/phrases.ts";
@@ -76,6 +76,14 @@ export function withheldLines(info: ProposalInfo): string[] {
   const changesView = steps.some(({ type }, at) => type === "reconfigure" && info.steps[at]?.state === "waiting");
   if (!changesView || keysToConfirm.length === 0) return [];
   return [`warning: even if you abandon it, ${withheldText("it", { notAfterMs, named: "its new keys and replicas" })}`];
+}
+
+export function exportWarnings({ rejections, withdrawals }: Advice): string[] {
+  const unseen = "kv sign cannot show this, so tell the signer; importing the file needs --force";
+  return [
+    ...(rejections.length > 0 ? [`kv: warning: it was rejected by ${votersText(rejections)}`] : []),
+    ...(withdrawals.length > 0 ? [`kv: warning: it was withdrawn by ${votersText(withdrawals)}; ${unseen}`] : []),
+  ];
 }
 
 export function standingLines(info: ProposalInfo): string[] {

@@ -4,7 +4,7 @@ import { readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import { beforeEach, describe, expect, test } from "vitest";
 import { nameProofsText } from "../../../../admin/ballots/name-proofs.ts";
-import { proposalFileText, withApproval } from "../../../../admin/ballots/proposal-file.ts";
+import { hexLines, proposalFileText, withApproval } from "../../../../admin/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import type { Network } from "../../../../admin/members/network.ts";
 import { jointStep } from "../../../../admin/route/joint-steps.ts";
@@ -12,11 +12,12 @@ import { type ProposedChange, stepsOf } from "../../../../admin/route/steps.ts";
 import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram, run as runWith } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
-import { shortId, standingLines } from "../../../../cli/proposal/text.ts";
+import { exportWarnings, shortId, standingLines } from "../../../../cli/proposal/text.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
-import { hex } from "../../../../protocol/base/bytes.ts";
+import { type Digest, fromHex, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { type Identity, keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { castRejection, encodeBallot } from "../../../../protocol/governance/ballot.ts";
 import { type Proposal, proposalId } from "../../../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
@@ -148,7 +149,30 @@ test("kv proposal export refuses to overwrite a key file", async () => {
   expect(over).toMatchObject({ code: 2, err: expect.stringContaining("will not be overwritten") });
 });
 
+test("kv proposal export warns of rejections and withdrawals", () => {
+  const by = (name: string) => [{ key: "ab".repeat(32), name, castMs: 0 }];
+  expect(exportWarnings({ rejections: [], withdrawals: [] })).toEqual([]);
+  expect(exportWarnings({ rejections: by("bob"), withdrawals: by("alice/ci") })).toEqual([
+    expect.stringContaining("rejected by bob"),
+    expect.stringMatching(/withdrawn by alice\/ci.*needs --force/),
+  ]);
+});
+
 describe("kv sign on an exported proposal for an administrative change", () => {
+  test("shows the file's rejections before the question, without unproven names", async () => {
+    const notAfterMs = Date.now() + 3_600_000;
+    const json = JSON.parse(await exported(undefined, { notAfterMs }));
+    const { signKey, signSeed } = cluster.world.administrators[2] as Identity;
+    const by = { cluster: cluster.view.cluster, administrator: { signKey, sign: crypto.signer(signSeed) }, nowMs: 1 };
+    const rejection = castRejection(crypto, { id: latin1(fromHex(json.id)) as Digest, notAfterMs }, by);
+    json.ballots.push(hexLines(encodeBallot(rejection)));
+    json.names[hex(signKey)] = "carol";
+    writeFileSync(file, JSON.stringify(json));
+    const argv = ["--cluster", folder.in("cluster.json"), "sign", file];
+    const { err } = await run(argv, { network, terminal: true, stdin: "n\n" });
+    expect(err).toMatch(new RegExp(`it was rejected by ${hex(signKey).slice(0, 8)}\n.*approve this\\?`, "s"));
+  });
+
   test("shows the proposal, warns that the party names in it are unproven, and signs only after confirmation", async () => {
     const text = await exported(undefined, { note: "\u001b[2J" });
     writeFileSync(file, text);
