@@ -92,12 +92,12 @@ export class Survey {
     found: Pick<Survey, "names" | "level" | "highest" | "tallies"> & {
       ballots: readonly Ballot[];
       proposers: readonly Proposer[];
-      steps: StepInfo[][];
+      steps: ReadonlyMap<string, readonly StepInfo[]>;
     },
   ) {
     this.#sources = sources;
     this.#ballots = found.ballots;
-    this.#steps = new Map(found.tallies.map(({ id }, index) => [id, found.steps[index] ?? []]));
+    this.#steps = found.steps;
     this.#proposers = found.proposers;
     this.names = found.names;
     this.level = found.level;
@@ -110,13 +110,16 @@ export class Survey {
     const names = await sources.reads.names(wait);
     const ballots = await sources.box.read(wait);
     const tallies = sources.tallies.all(sources.session.chain.newest, ballots);
-    const proposals = tallies.map(({ proposal }) => proposal);
+    // Only so many comparisons are judged, and mere submissions must not use them up.
+    const judged = tallies.toSorted((a, b) => Math.sign(b.approvals.length) - Math.sign(a.approvals.length));
+    const proposals = judged.map(({ proposal }) => proposal);
     const hasClients = ballots.some((ballot) => !isVote(ballot));
     const [progress, proposers] = await Promise.all([
       progressOf(sources, proposals, wait),
       hasClients ? sources.reads.proposers(wait) : [],
     ]);
-    return new Survey(sources, { names, ballots, tallies, proposers, ...progress });
+    const steps = new Map(judged.map(({ id }, index) => [id, progress.steps[index] ?? []]));
+    return new Survey(sources, { names, ballots, tallies, proposers, ...progress, steps });
   }
 
   /** Finds a proposal and verifies all its signatures. @throws QuorateError INVALID_ARGUMENT */

@@ -28,6 +28,7 @@ import {
   HEADS_PATH,
 } from "../../../protocol/governance/ballot-requests.ts";
 import { type Proposal, proposalId } from "../../../protocol/governance/proposal.ts";
+import { PRESENT_KEYS_MAX } from "../../../protocol/governance/reads.ts";
 import { encodeGrant } from "../../../protocol/ordering/grants.ts";
 import type { Member } from "../../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
@@ -198,6 +199,23 @@ describe("a client's proposal", () => {
     await expect(propose(cluster.route(key), put("config/d"), WAIT)).rejects.toMatchObject({
       detail: { reason: "PROPOSALS_FULL" },
     });
+  });
+
+  test("does not keep one with an approval from being found void", async () => {
+    const cluster = new Pipelines();
+    const key = cluster.pipeline();
+    const ifWritten = (keys: string[]): ProposedChange => ({
+      type: "write",
+      if: keys.map((of) => ({ of, target: "modRevision", relation: "=", operand: 1n })),
+      do: [{ type: "put", key: "config/a", value: "1" }],
+    });
+    for (let at = 0; at * 1_000 < PRESENT_KEYS_MAX; at++) {
+      const large = cluster.proposal(ifWritten(Array.from({ length: 1_000 }, (_, n) => `config/${at}.${n}`)));
+      await cluster.client().box.post([cluster.submission(key, large)], WAIT);
+    }
+    cluster.nowMs++;
+    const outdated = await cluster.approved(cluster.proposal(ifWritten(["config/gone"])), [0]);
+    expect((await cluster.info(outdated)).state).toBe("void");
   });
 
   test("is all that its client sees, even if it knows another's id", async () => {
