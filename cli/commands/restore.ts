@@ -121,18 +121,20 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
         throw usageError(
           `--prefix does not end in a separator, so the restore would also delete keys such as ${printable(prefix)}2/a; write ${printable(prefix)}/, or add --keep-new`,
         );
-      const { earlierFile, earlierRevision } = await import("../restore/earlier.ts");
+      // It can read snapshots, which a deploy need not load.
+      const backups = () => import("../restore/earlier.ts");
       const explain = (error: unknown): never => {
         throw withLoadingCommands(error, { io, command, file });
       };
       const read = async (file: string): Promise<Source> => {
-        if (!options.format) return await earlierFile(io, globals, { ...options, file, prefix }).catch(explain);
+        if (!options.format)
+          return await (await backups()).earlierFile(io, globals, { ...options, file, prefix }).catch(explain);
         const { configSource } = await import("../restore/configuration.ts");
         return await configSource(io, file, { format: options.format, prefix, plainKeys: options.plainKeys });
       };
       const saved = file === undefined ? null : await read(file);
       await withKv(globals, io, async (kv) => {
-        const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint, options));
+        const earlier = saved ?? (await (await backups()).earlierRevision(kv, prefix, revision as bigint, options));
         // A wrong file or a mistyped prefix would otherwise delete every key.
         if (earlier.values.size === 0 && (saved || !options.deleteMissing)) {
           const count = keepsNew(options) ? 0 : await kv.count({ prefix });

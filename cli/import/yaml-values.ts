@@ -69,6 +69,8 @@ const CAUSES: Partial<Record<YAMLError["code"], string>> = {
 
 /** @throws LineError */
 export function checkYamlSize(text: string): void {
+  // Counting takes a fifth of the parser's time, and a character yields at most a token and two markers.
+  if (3 * text.length <= TOKENS_MAX) return;
   let tokens = 0;
   for (const _ of new Lexer().lex(text)) {
     if (++tokens > TOKENS_MAX)
