@@ -41,10 +41,11 @@ export async function withWriter(
   if (!isInvalidEntry(error)) return error;
   const { keyBytes, revision } = error.detail as { keyBytes: Uint8Array; revision: bigint };
   const key = concat([scope.prefix, keyBytes]);
-  const options = { signal, timeoutMs: WRITER_MS, stamps: true };
+  const options = { signal, timeoutMs: WRITER_MS };
   try {
     const command = () => ({ type: "versions", key, below: Number(revision) + 1, limit: 1, keysOnly: true }) as const;
-    const [version] = (await readStamped(commands, options, command, expected("versions"))).versions;
+    const [version] = (await readStamped(commands, { ...options, stamps: true }, command, expected("versions")))
+      .versions;
     const writer = version?.revision === Number(revision) ? stampOf(version).writer : null;
     if (!writer) return error;
     return naming(error, writer, shownName(await new WriterNames(commands).of(writer, options), writer));
