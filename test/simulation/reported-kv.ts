@@ -50,6 +50,9 @@ function reported(service: ServiceProxy, { client, nowUs, observer }: Reporting)
   const invocations: Readonly<Record<string, Invoke>> = {
     invokeOrderedHashed: reports(service.invokeOrderedHashed),
     invokeUnorderedHashed: reports(service.invokeUnorderedHashed),
+    // A Kv calls these, because its arguments have passed the entrance.
+    order: reports(service.order as Invoke),
+    ask: reports(service.ask as Invoke),
   };
   return new Proxy(service, {
     get(target, name) {
