@@ -8,7 +8,7 @@ import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypt
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
 import { type Fields, Signature } from "./base/entrance.ts";
-import { FLAG, PATH_OR_DATA, TEXT } from "./base/kinds.ts";
+import { FLAG, IDENTITY, PATH_OR_DATA, TEXT } from "./base/kinds.ts";
 import type { ViewStore } from "./connections/view-follower.ts";
 import { readClusterFile, readIdentityFile, readOrCreateKeyFile } from "./files/identity-file.ts";
 import { requireViewFile, viewFile, viewFilesBeside } from "./files/view-file.ts";
@@ -43,7 +43,7 @@ const CALLS = channel("quorate:call");
 
 export const FILE_OPTIONS: Fields<Files> = {
   cluster: PATH_OR_DATA,
-  identity: PATH_OR_DATA,
+  identity: IDENTITY,
   viewFile: TEXT,
   secure: FLAG,
 };

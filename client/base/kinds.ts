@@ -78,6 +78,7 @@ export const FUNCTION: Kind = kind("a function", (value) => typeof value === "fu
 export const OBJECT: Kind = kind("an object", isRecord);
 export const DATA: Kind = kind("an object", isRecord, ownCopy);
 export const PATH_OR_DATA: Kind = kind("a string or an object", (value) => isText(value) || isRecord(value), ownCopy);
+export const IDENTITY: Kind = kind("a path, or identityFromKeyFile(text),", (v) => isText(v) || isRecord(v), ownCopy);
 export const SIGNAL: Kind = orNone(objectWith("an AbortSignal", "addEventListener"));
 export const CODEC: Kind = objectWith("a codec, such as json()", "decode");
 /** A value that the call encodes at once, so that only its codec judges it. */

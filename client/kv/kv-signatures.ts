@@ -47,7 +47,7 @@ const RECEIPT = optionsOf<ReceiptOptions>(
 const ADD_CLIENT = optionsOf<AddClientOptions>(
   {
     ...WRITE,
-    identity: is.PATH_OR_DATA,
+    identity: is.IDENTITY,
     name: is.TEXT,
     read: PREFIXES,
     write: PREFIXES,

@@ -128,7 +128,7 @@ describe("a key in place of a path", () => {
 });
 
 test.each([0, Number.NaN])("connect refuses a connectTimeoutMs of %s", async (connectTimeoutMs) => {
-  await expect(connect({ cluster, connectTimeoutMs })).rejects.toThrow(/^connectTimeoutMs must be/);
+  await expect(connect({ cluster, connectTimeoutMs })).rejects.toThrow("above 0 for connectTimeoutMs");
 });
 
 test("kv and a replica refuse a path that begins with a tilde", async () => {

@@ -10,7 +10,7 @@ const items = [...PARTIES, ...PARTIES].map((party) => ({ writer: hex(id(party)),
 test("a listing asks once for each writer's name, and for all of them at the same time", async () => {
   const { service } = clientOf(new Shared(), "alice");
   const events: string[] = [];
-  const invokeUnordered = async (command: Uint8Array) => {
+  const ask = async (command: Uint8Array) => {
     events.push("ask");
     const answer = await service.invokeUnordered(command);
     events.push("answer");
@@ -20,8 +20,7 @@ test("a listing asks once for each writer's name, and for all of them at the sam
     yield* items;
   })();
   const names = [];
-  for await (const { writerName } of namedList({ service: { invokeUnordered } as never }, source))
-    names.push(writerName);
+  for await (const { writerName } of namedList({ service: { ask } as never }, source)) names.push(writerName);
   expect(names).toEqual([...PARTIES, ...PARTIES]);
   expect(events.join(" ")).toBe("ask ask ask ask answer answer answer answer");
 });

@@ -90,7 +90,7 @@ describe("a receipt", () => {
     expect(() => verifyReceipt(text, { cluster: "{}" })).toThrow("cluster: format");
     expect(() => verifyReceipt(text, { cluster, views: utf8("QVC1") })).toThrow("views: must be");
     expect(() => verifyReceipt(text, { cluster, view: utf8("QVC1") } as never)).toThrow('no option "view"');
-    expect(() => verifyReceipt({ text } as never, { cluster })).toThrow("a receipt must be a string");
+    expect(() => verifyReceipt({ text } as never, { cluster })).toThrow("expects a string or a Uint8Array for text");
   });
 });
 
@@ -239,7 +239,9 @@ describe("forged receipts", () => {
       expect(() => verifyReceipt(within, known)).toThrow(
         expect.objectContaining({ detail: { reason: "NOT_CURRENT" } }),
       );
-      expect(() => verifyReceipt(within, { ...known, formerView: "false" as never })).toThrow("formerView: true");
+      expect(() => verifyReceipt(within, { ...known, formerView: "false" as never })).toThrow(
+        "true or false for formerView",
+      );
       expect(verifyReceipt(within, { ...known, formerView: true })).toMatchObject({
         current: false,
         view: 0,
