@@ -88,6 +88,7 @@ export function explained(error: unknown, url: string): unknown {
   const why = /SSL routines:[^:]*:([^:]+)/.exec(details)?.[1] ?? details;
   return new CommandExit(
     code === status.UNAVAILABLE ? EXIT.UNAVAILABLE : EXIT.REFUSED,
-    `etcd at ${url}: ${why}; ${advice}`,
+    // Node.js advises an option of its own, which `kv` does not take.
+    `etcd at ${url}: ${why.replace(/; if the root CA is installed .*/, "")}; ${advice}`,
   );
 }

@@ -12,7 +12,7 @@ test("a listing asks once for each writer's name, and for all of them at the sam
   const events: string[] = [];
   const ask = async (command: Uint8Array) => {
     events.push("ask");
-    const answer = await service.invokeUnordered(command);
+    const answer = await service.ask(command, {});
     events.push("answer");
     return answer;
   };
