@@ -202,6 +202,7 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
 function policyOf({ parties, rules = [], quotas = {} }: TestClusterOptions): ProposedChange[] {
   const ofQuotas = Object.entries(quotas).map(([party, bytes]): ProposedChange => {
     if (party !== "*" && !parties?.includes(party)) throw unknownParty("startTestCluster", party, parties);
+    INTEGER(bytes, "a quota", "startTestCluster");
     return { type: "quota", party, bytes };
   });
   return [...rules.map((rule: TestRule): ProposedChange => ({ ...rule, type: "rule" })), ...ofQuotas];

@@ -80,7 +80,7 @@ test("kv lists, exports, imports and restores the keys under a prefix", async ()
     out: expect.stringContaining("delete\tshop/new"),
     err: expect.stringContaining('~ "shop/a": "new" -> "old"'),
   };
-  expect(await kv("restore", dump, "--prefix", "shop/", "--dry-run")).toMatchObject(previewed);
+  expect(await kv("restore", dump, "--prefix", "shop/", "--dry-run", "--values")).toMatchObject(previewed);
   for (const source of [dump, snapshot]) {
     await client.delete("shop/c/2");
     expect(await kv("import", source)).toMatchObject({ code: 2, err: expect.stringContaining("(shop/session)") });

@@ -161,7 +161,7 @@ test("forty racing transactions of two parties take exactly the five free seats"
 test.each<[object, string]>([
   [{ parties: [] }, "different names"],
   [{ parties: ["alice", "alice"] }, "different names"],
-  [{ parties: "alice" }, "different names"],
+  [{ parties: "alice" }, "an array for parties"],
   [{ parties: ["Alice!"] }, "a party name"],
   [{ parties: ["alice"], replicas: 4 }, "either replicas or parties"],
   [{ parties: ["alice"], clients: "listed" }, "with parties"],
