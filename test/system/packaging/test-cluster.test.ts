@@ -86,6 +86,8 @@ test("the SDK and kv wait for a cluster that they know only from variables, whic
   expect(await waiting).toMatchObject({ code: 0 });
   const locked = await kv("lock", "job", "--", process.execPath, fileURLToPath(KV), "put", "color", "red");
   expect(locked).toMatchObject({ code: 0, stderr: "" });
+  // Without `--`, the command still gets its own options.
+  expect(await kv("lock", "job", process.execPath, "-e", "process.exit(7)")).toMatchObject({ code: 7, stderr: "" });
   expect((await client.get("color", PATIENT))?.value).toBe("red");
   // The command gets KV_VERSION=2, which must not be taken for the flag --version.
   await client.put("color", "blue", PATIENT);

@@ -42,10 +42,6 @@ test.each([
   });
 });
 
-test("kv lock runs a command without --, and passes it its options", async () => {
-  expect(await newCluster().kv(`lock job ${process.execPath} -e process.exit(7)`)).toMatchObject({ code: 7, err: "" });
-});
-
 const JOINT = { "rule/config/": "joint" };
 
 test.each(["", "--wait 0 "])("a refused kv lock %snames the lock's prefix instead of its own key", async (wait) => {
