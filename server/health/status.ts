@@ -191,70 +191,103 @@ export class Health implements AdminRoutes {
   }
 
   async metrics(): Promise<string> {
-    const { metrics, host } = this.#parts;
+    const { metrics, host, config } = this.#parts;
     const running = this.#running;
-    metrics.transfer = host.recovery;
-    const alarms = this.#alarms;
-    // A low level lasts through every rolling upgrade. An alert on this count would fire for it, and hide real alarms.
-    metrics.alarms = alarms.filter(({ code }) => code !== LEVEL_ALARM).length;
-    metrics.levelLow = alarms.some(({ code }) => code === LEVEL_ALARM);
-    metrics.stateSplit = alarms.some(({ code }) => code === SPLIT_ALARM);
-    metrics.accused = this.#parts.evidence.accused;
-    metrics.observations = this.#parts.observations.list(this.#view);
-    metrics.logLinesLost = standardError().linesLost;
-    for (const [name, bytes] of Object.entries(await this.#diskUse())) {
-      metrics.setDiskBytes(name.replace(/Bytes$/, ""), bytes);
-    }
-    metrics.peers = this.#peers().map((peer) => ({ ...peer, ...this.#links?.traffic(peer.replica) }));
-    metrics.ready = this.readyz().ok;
-    metrics.refusesPuts = running?.replica.space.refusesSome ?? host.diskLow;
-    metrics.clusterRefusesPuts = running && Number(running.executor.spaceReports.isShort());
-    metrics.members = this.#view.n;
+    measureTransfer(metrics, host.recovery);
+    this.#measureFaults();
+    const disk = Object.entries(await this.#diskUse()).map(([name, bytes]) => ({
+      store: name.replace(/Bytes$/, ""),
+      bytes,
+    }));
+    metrics.setRows("quorate_disk_bytes", disk, ({ bytes }) => bytes);
+    this.#measureLinks();
     // Nobody reports to a replica that has no links, or that still waits for its invitation.
-    const hearsMembers = this.#links !== null && memberOf(this.#view, this.#parts.config.replica) !== undefined;
-    metrics.votingMembers = hearsMembers ? this.#votingMembers : null;
-    metrics.leader = running?.replica.core.leader ?? null;
-    metrics.instancesBehind = running && this.#lag;
-    metrics.quorum = this.#view.quorum;
-    metrics.weakQuorum = this.#view.weakQuorum;
-    metrics.stateConfirmedSeconds = (running?.replica.archive.status.checkpoints.confirmed?.timeMs ?? 0) / 1_000;
-    metrics.isLeader = false;
-    metrics.trees = running?.replica.trees.status ?? [];
-    metrics.usage = (running && usageOf(running.executor)) ?? [];
+    const hearsMembers = this.#links !== null && memberOf(this.#view, config.replica) !== undefined;
+    const confirmedMs = running?.replica.archive.status.checkpoints.confirmed?.timeMs ?? 0;
+    metrics.set({
+      quorate_ready: this.readyz().ok,
+      quorate_refuses_puts: running?.replica.space.refusesSome ?? host.diskLow,
+      quorate_members: this.#view.n,
+      quorate_quorum: this.#view.quorum,
+      quorate_weak_quorum: this.#view.weakQuorum,
+      quorate_state_confirmed_timestamp_seconds: confirmedMs / 1_000,
+      quorate_is_leader: running?.replica.core.state.leader === config.replica,
+      // These four describe the cluster as this replica sees it. They are omitted while it cannot tell.
+      quorate_voting_members: hearsMembers ? this.#votingMembers : null,
+      quorate_leader: running?.replica.core.leader ?? null,
+      quorate_instances_behind: running && this.#lag,
+      quorate_cluster_refuses_puts: running?.executor.spaceReports.isShort() ?? null,
+    });
+    measureContents(metrics, running);
     if (running) this.#measure(running);
     if (running) this.#counting ??= this.#countProposals(running.executor);
     return metrics.text();
   }
 
+  #measureFaults(): void {
+    const { metrics, evidence, observations } = this.#parts;
+    const codes = this.#alarms.map(({ code }) => code);
+    metrics.set({
+      // A low level lasts through every rolling upgrade. An alert on this count would fire for it, and hide real
+      // alarms.
+      quorate_alarms: codes.filter((code) => code !== LEVEL_ALARM).length,
+      quorate_level_low: codes.includes(LEVEL_ALARM),
+      quorate_state_split: codes.includes(SPLIT_ALARM),
+      quorate_log_lines_lost_total: standardError().linesLost,
+    });
+    const accused = evidence.accused.map((replica) => ({ replica }));
+    metrics.setRows("quorate_contradiction", accused, () => 1);
+    const seen = observations.list(this.#view);
+    metrics.setRows("quorate_lies_total", seen, ({ leader, count }) => (leader === null ? count : null));
+    metrics.setRows("quorate_disputes_total", seen, ({ leader, count }) => (leader === null ? null : count));
+  }
+
+  #measureLinks(): void {
+    const { metrics } = this.#parts;
+    const peers = this.#peers().map((peer) => ({ ...peer, ...this.#links?.traffic(peer.replica) }));
+    metrics.setRows("quorate_replica_connected", peers, ({ connected }) => connected);
+    metrics.setRows("quorate_replica_round_trip_seconds", peers, ({ roundTripMs: ms = null }) => ms && ms / 1_000);
+    metrics.setRows("quorate_replica_sent_bytes_total", peers, ({ sentBytes = 0 }) => sentBytes);
+    metrics.setRows("quorate_replica_received_bytes_total", peers, ({ receivedBytes = 0 }) => receivedBytes);
+    metrics.setRows("quorate_replica_queued_bytes", peers, ({ queuedBytes = 0 }) => queuedBytes);
+  }
+
   /** Updates the count for the next scrape, so that no scrape waits for the disk. */
   async #countProposals(executor: Executor): Promise<void> {
-    this.#parts.metrics.pendingProposals = await this.#parts.countProposals(executor).catch(() => 0);
+    const { metrics, countProposals } = this.#parts;
+    metrics.set({ quorate_pending_proposals: await countProposals(executor).catch(() => 0) });
     this.#counting = null;
   }
 
   #measure({ replica, gateway, executor }: Running): void {
     const { metrics, config } = this.#parts;
-    const { view, regency, leader, lastDecided, pendingRequests, pendingBytes } = replica.core.state;
-    const { onProbation, handovers } = replica.core.state;
-    const { aheadMs, clockCorrectionMs } = replica.core.time;
-    metrics.view = view;
-    metrics.regency = regency;
-    metrics.isLeader = leader === config.replica;
-    metrics.rotation = config.cluster.view.rotation;
-    metrics.leadersOnProbation = onProbation.length;
-    metrics.handovers = handovers;
-    metrics.instancesDecided = lastDecided.instance;
-    metrics.instancesExecuted = replica.executedInstance;
-    metrics.storeRevision = executor.revision;
-    metrics.pendingRequests = pendingRequests;
-    metrics.pendingBytes = pendingBytes;
-    metrics.timeAheadSeconds = Math.max(0, aheadMs / 1_000);
-    metrics.clockErrorSeconds = 0 - clockCorrectionMs / 1_000;
-    metrics.clientConnections = gateway.connections;
-    metrics.history = historyOf(executor);
-    metrics.expiringClients = expiringIn(executor, replica.core.time.nowMs).count;
-    metrics.watches = replica.watches.count;
-    for (const [result, count] of Object.entries(replica.requestCounts)) metrics.setRequests(result, count);
+    const { state, time } = replica.core;
+    const history = historyOf(executor);
+    metrics.set({
+      quorate_view: state.view,
+      quorate_regency: state.regency,
+      quorate_rotation: config.cluster.view.rotation,
+      quorate_leaders_on_probation: state.onProbation.length,
+      quorate_leader_handovers_total: state.handovers,
+      quorate_instances_decided: state.lastDecided.instance,
+      quorate_instances_executed: replica.executedInstance,
+      quorate_store_revision: executor.revision,
+      quorate_pending_requests: state.pendingRequests,
+      quorate_pending_bytes: state.pendingBytes,
+      quorate_time_ahead_seconds: Math.max(0, time.aheadMs / 1_000),
+      quorate_clock_error_seconds: 0 - time.clockCorrectionMs / 1_000,
+      quorate_client_connections: gateway.connections,
+      quorate_expiring_clients: expiringIn(executor, time.nowMs).count,
+      quorate_watches: replica.watches.count,
+      quorate_history_oldest_revision: Number(history?.oldest ?? 0),
+      quorate_history_changes: history?.changes ?? 0,
+      quorate_history_bytes: history?.bytes ?? 0,
+      quorate_history_seconds_max: history?.most.seconds ?? 0,
+      quorate_history_changes_max: history?.most.changes ?? 0,
+      quorate_history_bytes_max: history?.most.bytes ?? 0,
+    });
+    const requests = Object.entries(replica.requestCounts).map(([result, count]) => ({ result, count }));
+    metrics.setRows("quorate_requests_total", requests, ({ count }) => count);
   }
 
   #peers(): PeerStatus[] {
@@ -353,6 +386,32 @@ export class Health implements AdminRoutes {
     };
     return status satisfies ReportedStatus;
   }
+}
+
+function measureTransfer(metrics: Metrics, transfer: HostView["recovery"]): void {
+  metrics.set({
+    quorate_transfer_active: transfer !== null,
+    quorate_transfer_bytes: transfer?.bytes ?? 0,
+    quorate_transfer_bytes_wanted: transfer?.bytesTotal ?? 0,
+    quorate_transfer_bytes_per_second: transfer?.bytesPerSecond ?? 0,
+    quorate_transfer_seconds_left: transfer?.secondsLeft ?? 0,
+  });
+  const phases = transfer ? [{ phase: transfer.phase, donor: transfer.donor ?? "none" }] : [];
+  metrics.setRows("quorate_transfer_phase", phases, () => 1);
+}
+
+function measureContents(metrics: Metrics, running: Running | null): void {
+  const trees = running?.replica.trees.status ?? [];
+  metrics.setRows("quorate_tree_keys", trees, ({ keys }) => keys);
+  metrics.setRows("quorate_tree_bytes", trees, ({ bytes }) => bytes);
+  metrics.setRows("quorate_tree_waiting_cuts", trees, ({ waitingCuts }) => waitingCuts);
+  const usage = (running && usageOf(running.executor)) ?? [];
+  metrics.setRows("quorate_party_quota_bytes", usage, ({ quota }) => quota);
+  metrics.setRows("quorate_party_used_bytes", usage, ({ used }) => used);
+  metrics.setRows("quorate_party_keys", usage, ({ keys }) => keys);
+  metrics.setRows("quorate_party_leases", usage, ({ leases }) => leases);
+  metrics.setRows("quorate_party_history_changes", usage, ({ changes }) => changes);
+  metrics.setRows("quorate_party_history_bytes", usage, ({ changeBytes }) => changeBytes);
 }
 
 /** The status while no replica runs in this process, for example during a transfer. */

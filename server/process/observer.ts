@@ -28,7 +28,7 @@ export function observerOf(
     suspected: (leader, reason) => {
       const fault = { source: "message", from: leader, code: reason, remote: `replica ${leader}` } as const;
       if (reason.startsWith("HELD")) {
-        metrics.heldProposals++;
+        metrics.count("quorate_held_proposals_total");
         faults.report(fault);
         return;
       }
@@ -40,7 +40,7 @@ export function observerOf(
       logger.warn({ leader, reason }, "requesting a leader change");
     },
     regencyInstalled: (regency, leader) => {
-      metrics.regencyChanges++;
+      metrics.count("quorate_regency_changes_total");
       logger.info({ regency, leader }, "leader changed");
     },
     moveOrdered: (leader, hindrance) => {
@@ -51,19 +51,21 @@ export function observerOf(
         );
         return;
       }
-      metrics.leaderMoves++;
+      metrics.count("quorate_leader_moves_total");
       logger.info({ leader }, "administrators chose a new leader");
     },
-    fetched: (kind) => metrics.countFetch(kind),
-    repaired: () => {
-      metrics.repairs++;
-    },
+    fetched: (kind) => metrics.count("quorate_fetches_total", { kind }),
+    repaired: () => metrics.count("quorate_repairs_total"),
     checkpoint: ({ instance, bytes, seconds }) => {
-      metrics.observeCheckpoint({ instance, bytes, seconds });
+      metrics.set({
+        quorate_checkpoint_instance: instance,
+        quorate_checkpoint_bytes: bytes,
+        quorate_checkpoint_seconds: seconds,
+      });
       logger.info({ instance, bytes, seconds }, "checkpoint complete");
     },
     rootMismatch: (replica, instance) => {
-      metrics.rootMismatches++;
+      metrics.count("quorate_root_mismatches_total");
       logger.error(
         { peer: replica, instance },
         "another replica's state differs from this replica's; see the ROOT_MISMATCH alarm",

@@ -115,12 +115,8 @@ describe("monitoring of mirrored prefixes", () => {
 
   test("a replica's Merkle tree metrics have each prefix as an escaped label", async () => {
     const metrics = new Metrics();
-    metrics.trees = [tree('a"\n', 3)];
+    metrics.setRows("quorate_tree_keys", [tree('a"\n', 3)], ({ keys }) => keys);
     const text = await metrics.text().finally(() => metrics.close());
-    expect(text.match(/^quorate_tree.*/gm)).toEqual([
-      'quorate_tree_keys{prefix="a\\"\\n"} 5',
-      'quorate_tree_bytes{prefix="a\\"\\n"} 2048',
-      'quorate_tree_waiting_cuts{prefix="a\\"\\n"} 3',
-    ]);
+    expect(text.match(/^quorate_tree.*/gm)).toEqual(['quorate_tree_keys{prefix="a\\"\\n"} 5']);
   });
 });

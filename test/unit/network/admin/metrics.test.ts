@@ -14,51 +14,42 @@ describe("a replica's Prometheus exporter", () => {
     (await metrics.text()).split("\n").filter((line) => line !== "" && !line.startsWith("#"));
 
   test("omits a gauge while its value is unknown", async () => {
-    metrics.leader = 0;
+    metrics.set({ quorate_leader: 0 });
     expect(await lines()).toContain("quorate_leader 0");
-    metrics.leader = null;
+    metrics.set({ quorate_leader: null });
     expect((await lines()).filter((line) => line.startsWith("quorate_leader "))).toEqual([]);
   });
 
   test("publishes the current values of the replica's gauges and counters", async () => {
-    Object.assign(metrics, { view: 2, regency: 3, isLeader: true, instancesDecided: 10, instancesExecuted: 9 });
-    Object.assign(metrics, { storeRevision: 77, pendingRequests: 4, pendingBytes: 400, clientConnections: 6 });
-    metrics.heldProposals = 5;
-    metrics.watches = 8;
-    metrics.history = { oldest: "12", changes: 3, bytes: 90, most: { seconds: 60, changes: 100, bytes: 1000 } };
-    const text = await lines();
+    metrics.set({ quorate_view: 7, quorate_leader_handovers_total: 3 });
+    metrics.set({ quorate_view: 2, quorate_is_leader: true, quorate_leader_handovers_total: 4 });
+    metrics.set({ quorate_clock_error_seconds: -1.5 });
+    metrics.count("quorate_held_proposals_total");
+    metrics.count("quorate_held_proposals_total");
+    const text = (await metrics.text()).split("\n");
     for (const line of [
       "quorate_view 2",
-      "quorate_regency 3",
+      "quorate_regency 0",
       "quorate_is_leader 1",
-      "quorate_instances_decided 10",
-      "quorate_instances_executed 9",
-      "quorate_store_revision 77",
-      "quorate_pending_requests 4",
-      "quorate_pending_bytes 400",
-      "quorate_client_connections 6",
-      "quorate_held_proposals_total 5",
-      "quorate_watches 8",
-      "quorate_history_oldest_revision 12",
-      "quorate_history_changes 3",
-      "quorate_history_bytes 90",
-      "quorate_history_seconds_max 60",
-      "quorate_history_changes_max 100",
-      "quorate_history_bytes_max 1000",
+      "quorate_leader_handovers_total 4",
+      "quorate_clock_error_seconds -1.5",
+      "quorate_held_proposals_total 2",
+      "# TYPE quorate_view gauge",
+      "# TYPE quorate_held_proposals_total counter",
     ]) {
       expect(text).toContain(line);
     }
   });
 
   test("publishes labelled counters, which a scrape does not increase", async () => {
-    metrics.setRequests("OK", 5);
-    metrics.setRequests("BUSY", 1);
-    metrics.countFetch("batch");
+    const requests = Object.entries({ OK: 5, BUSY: 1 }).map(([result, count]) => ({ result, count }));
+    metrics.setRows("quorate_requests_total", requests, ({ count }) => count);
+    metrics.count("quorate_fetches_total", { kind: "batch" });
     metrics.countRejected({ source: "link", from: 2, code: "LINK_MAC" });
     metrics.countRejected({ source: "link", from: 2, code: "LINK_MAC" });
     metrics.countRejected({ source: "gateway", from: null, code: "TEXT_FRAME" });
-    metrics.peers = [1, 2].map((replica) => ({ replica, connected: replica === 1 }));
-    metrics.setDiskBytes("journal", 1_000);
+    metrics.setRows("quorate_replica_connected", [{ replica: 1 }, { replica: 2 }], ({ replica }) => replica === 1);
+    metrics.setRows("quorate_disk_bytes", [{ store: "journal" }], () => 1_000);
     await lines();
     const text = await lines();
     for (const line of [
@@ -119,7 +110,7 @@ describe("a replica's Prometheus exporter", () => {
 
   test("keeps the metrics of two replicas in one process separate", async () => {
     const other = new Metrics();
-    other.view = 9;
+    other.set({ quorate_view: 9 });
     expect(await lines()).toContain("quorate_view 0");
     other.close();
   });
