@@ -5,24 +5,17 @@
  * - Without a quorum, stderr also gets a line for each alarm that the replicas report.
  */
 
-import { Command } from "commander";
+import type { Command as Parser } from "commander";
 import { setSecure } from "../admin/members/network.ts";
 import { knownView } from "../client/files/known-cluster.ts";
 import { readVariable } from "../platform/environment.ts";
 import { addSources } from "../platform/stack-sources.ts";
 import { BUILD, versionText } from "../platform/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
+import { Command, refuseLostBytes } from "./input/command.ts";
 import { acceptDashedData } from "./input/dashed-data.ts";
 import { DURATION_NOTE } from "./input/durations.ts";
-import {
-  addGlobalOptions,
-  chooseCluster,
-  type Globals,
-  helpTail,
-  takeEnvironment,
-  takeFileContents,
-} from "./input/globals.ts";
-import { refuseLostBytes } from "./input/key-arguments.ts";
+import { addGlobalOptions, chooseCluster, type Globals, takeEnvironment, takeFileContents } from "./input/globals.ts";
 import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { type CommandGroups, keyCommands } from "./key-commands.ts";
 import { separateCommand } from "./running/command-start.ts";
@@ -52,7 +45,7 @@ const JSON_COMMANDS = ["export", "dump"];
 const LISTINGS = ["range", "list", "export", "dump", "log", "watch"];
 
 /** Whether the command has nothing left to do once nobody reads its output. */
-function onlyPrints(command: Command): boolean {
+function onlyPrints(command: Parser): boolean {
   const { receipt, watch } = command.opts();
   if (command.name() === "status") return watch !== undefined;
   return LISTINGS.includes(command.name()) && command.parent?.name() !== "proposal" && receipt === undefined;
@@ -112,7 +105,7 @@ export function buildProgram(streams: Io, end: (code: number) => void, more?: Co
   // Added last, so that `kv --help` lists it in the last group.
   program.helpCommand("help [command]", "show help for a command");
   const examples = ["kv dev", "kv put greeting hello", "kv get greeting -o json", "kv status"];
-  return program.addHelpText(...helpTail({ notes: EXIT_CODES, examples }));
+  return program.helpTail({ notes: EXIT_CODES, examples });
 }
 
 /** Returns the exit code. `argv` excludes the interpreter and script. */
@@ -157,11 +150,11 @@ async function fitted(line: string, globals: Pick<Globals, "cluster">): Promise<
 /**
  * The command and its subcommand, as in `client grant`. Stops at the first unknown word, which may be an argument.
  */
-function commandsIn(program: Command, argv: readonly string[]): Command[] {
+function commandsIn(program: Parser, argv: readonly string[]): Parser[] {
   const takesValue = (word = ""): boolean =>
     program.options.some(({ long, short, required }) => required && (word === long || word === short));
-  const path: Command[] = [];
-  let command: Command | undefined = program;
+  const path: Parser[] = [];
+  let command: Parser | undefined = program;
   for (const word of argv.filter((word, at) => !word.startsWith("-") && !takesValue(argv[at - 1]))) {
     command = command.commands.find((each) => each.name() === word);
     if (!command) break;

@@ -1,10 +1,11 @@
 /** `kv audit follow|check|log`: the certified log, kept outside the cluster (docs/operating/audit.md). */
 
-import { Command, InvalidArgumentError, Option } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isName } from "../../protocol/governance/names.ts";
+import { Command } from "../input/command.ts";
 import { parseDurationMs } from "../input/durations.ts";
-import { globalsAndFormat, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { anyClusterOption } from "../input/trust.ts";
@@ -19,7 +20,7 @@ const TRUST =
 export function auditCommand(io: Io, end: (code: number) => void): Command {
   return new Command("audit")
     .description("archive the certified log outside the cluster, verify it, and see who changed what")
-    .addHelpText(...helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }))
+    .helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] })
     .addCommand(followCommand(io))
     .addCommand(checkCommand(io, end))
     .addCommand(logCommand(io, end));
@@ -36,22 +37,20 @@ function followCommand(io: Io): Command {
         .conflicts("once"),
     )
     .option("--origin <file>", "for a new archive of a restored cluster: the snapshot it was restored from")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The command needs a client key that can read every key. The archive retains deleted values. Replicas usually keep 120,000\n" +
-          "instances of the log, but only about 10 seconds of it while they are freeing disk space. If the log is no longer available,\n" +
-          "the archive records a gap and continues from a snapshot. If the cluster proves a history that differs from the archive's, the\n" +
-          "exit code is 4 (OTHER_HISTORY).\n" +
-          "--timeout limits how long --once waits without progress (default: 1m). After a new gap, --once exits with 4.\n" +
-          "Before recording a gap, the command waits up to half of\n" +
-          "that time for unresponsive replicas.",
-        json:
-          'one line for each event: {"type":"following" or "kept","instance":120,"digest"}, {"type":"view","view":1}, ' +
-          '{"type":"snapshot","instance":90,"lostFrom":41}; lostFrom is the first instance of a gap, or null at the beginning',
-        examples: ["kv audit follow archive", "kv audit follow archive --once -o json"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The command needs a client key that can read every key. The archive retains deleted values. Replicas usually keep 120,000\n" +
+        "instances of the log, but only about 10 seconds of it while they are freeing disk space. If the log is no longer available,\n" +
+        "the archive records a gap and continues from a snapshot. If the cluster proves a history that differs from the archive's, the\n" +
+        "exit code is 4 (OTHER_HISTORY).\n" +
+        "--timeout limits how long --once waits without progress (default: 1m). After a new gap, --once exits with 4.\n" +
+        "Before recording a gap, the command waits up to half of\n" +
+        "that time for unresponsive replicas.",
+      json:
+        'one line for each event: {"type":"following" or "kept","instance":120,"digest"}, {"type":"view","view":1}, ' +
+        '{"type":"snapshot","instance":90,"lostFrom":41}; lostFrom is the first instance of a gap, or null at the beginning',
+      examples: ["kv audit follow archive", "kv audit follow archive --once -o json"],
+    })
     .action(async (directory: string, options: { once?: true; every?: number; origin?: string }, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { once = false, every: everyMs = EVERY_MS, origin = null } = options;
@@ -67,20 +66,18 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
     .argument("[receipts...]", "files written by kv receipt or --receipt, or saved mirror responses")
     .option("--former-view", "accept an archive whose first snapshot relies on replica keys that have been replaced")
     .addOption(anyClusterOption("archive"))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The exit code is 4 if there is a gap, corruption, a missing file, a contradiction, or a false or invalid receipt. It is 1 if\n" +
-          "the only problem is a receipt that the archive does not cover. Without --former-view, it is also 4 if the first snapshot\n" +
-          "relies on replaced keys.\n" +
-          TRUST,
-        json:
-          '{"valid":true,"directory","cluster","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
-          '"revision":"40","timeMs"}}],"changes":40,"statements":2,"findings":[{"type":"gap","text","from":41,"to":90}],"remarks":[],' +
-          '"receipts":[{"file","kind":"keys","verdict":"true","why":null}]}; valid is true if the exit code is 0; cluster is the genesis digest; verdict is true, false, outside or invalid',
-        examples: ["kv audit check archive --cluster cluster.json", "kv audit check archive greeting.receipt -o json"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The exit code is 4 if there is a gap, corruption, a missing file, a contradiction, or a false or invalid receipt. It is 1 if\n" +
+        "the only problem is a receipt that the archive does not cover. Without --former-view, it is also 4 if the first snapshot\n" +
+        "relies on replaced keys.\n" +
+        TRUST,
+      json:
+        '{"valid":true,"directory","cluster","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
+        '"revision":"40","timeMs"}}],"changes":40,"statements":2,"findings":[{"type":"gap","text","from":41,"to":90}],"remarks":[],' +
+        '"receipts":[{"file","kind":"keys","verdict":"true","why":null}]}; valid is true if the exit code is 0; cluster is the genesis digest; verdict is true, false, outside or invalid',
+      examples: ["kv audit check archive --cluster cluster.json", "kv audit check archive greeting.receipt -o json"],
+    })
     .action(
       async (
         directory: string,
@@ -121,24 +118,22 @@ function logCommand(io: Io, end: (code: number) => void): Command {
     .option("--keys-only", "omit the values")
     .addOption(anyClusterOption("archive"))
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Each line shows the revision, time, writer, put or delete, key and value, oldest first. Changes in one transaction share a\n" +
-          "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +
-          "party added or revoked. Gaps and corruption are reported on stderr, and the exit code is then 4. It is 1 if a time or\n" +
-          "a revision asks for changes from before the archive's beginning, or after its end.\n" +
-          TRUST,
-        json:
-          'one line each: a change as kv watch prints it, with "timeMs", "writer" (null if a lease ended) and "writerName" if it has one; ' +
-          'or {"type":"statement","statement":"grant","title","fields":[{"label","value"}],"refusal":null,"signers":[{"key","name"}],"sender":{"key","name"},' +
-          '"timeMs","instance"}; or {"type":"add-client"|"revoke-client","client":{"key","name"},"sender":{"key","name"},"timeMs","instance"}',
-        examples: [
-          "kv audit log archive --prefix user/",
-          "kv audit log archive --writer alice --since 2026-01-01 -o json",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Each line shows the revision, time, writer, put or delete, key and value, oldest first. Changes in one transaction share a\n" +
+        "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +
+        "party added or revoked. Gaps and corruption are reported on stderr, and the exit code is then 4. It is 1 if a time or\n" +
+        "a revision asks for changes from before the archive's beginning, or after its end.\n" +
+        TRUST,
+      json:
+        'one line each: a change as kv watch prints it, with "timeMs", "writer" (null if a lease ended) and "writerName" if it has one; ' +
+        'or {"type":"statement","statement":"grant","title","fields":[{"label","value"}],"refusal":null,"signers":[{"key","name"}],"sender":{"key","name"},' +
+        '"timeMs","instance"}; or {"type":"add-client"|"revoke-client","client":{"key","name"},"sender":{"key","name"},"timeMs","instance"}',
+      examples: [
+        "kv audit log archive --prefix user/",
+        "kv audit log archive --writer alice --since 2026-01-01 -o json",
+      ],
+    })
     .action(async (directory: string, options: LogOptions, command: Command) => {
       const globals = globalsOf(command);
       const request = {

@@ -1,11 +1,12 @@
 /** `kv bench`: measures operations per second, their latency, and the CPU time they cost. */
 
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { BenchOptions } from "../bench/run.ts";
 import { KEYS_DEFAULT, KEYS_MAX, type Mix, parseMix, type Workload } from "../bench/workload.ts";
+import { Command } from "../input/command.ts";
 import { millisecondsIn } from "../input/durations.ts";
-import { globalsAndFormat, helpTail } from "../input/globals.ts";
+import { globalsAndFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -90,7 +91,7 @@ export function benchCommand(io: Io): Command {
         .argParser(millisecondsIn({ min: "10ms", max: "1m", bare: "ms" }))
         .preset("250ms"),
     )
-    .addHelpText(...helpTail(HELP))
+    .helpTail(HELP)
     .action(async (options: BenchOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       const connections = options.connections ?? options.clients;

@@ -1,11 +1,10 @@
 /** `kv client list`: the clients with their rights and names, read with one key. */
 
-import { Command } from "commander";
 import type { ClientList, ClientRights, EffectiveRights } from "../../client/base/client-rights.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { storedRule } from "../../protocol/governance/rule-forms.ts";
 import { ruleName } from "../../protocol/governance/rules.ts";
-import { helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { escaped, prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
@@ -21,17 +20,15 @@ export function listCommand(io: Io): Command {
   return new Command("list")
     .description("list all clients with their rights and names")
     .option(...ADMIN_KEY_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The table shows the rights in force, including shared prefixes. A client's ROLE in its party is main, added or member.\n" +
-          "One administrator key is enough. Without one, the command uses the client key, which must have read access to every key.",
-        json:
-          '{"open":false,"clients":[{"id","name" or null,"state":"founding"|"granted"|"expired"|"revoked","keys","read","write",' +
-          '"expires","effective":{"party","isMain","parent","read","write","expires"}}],"rules"}; "effective" has the rights in force; a client that may propose also has "propose"; prefixes have the same format as in kv client grant',
-        examples: ["kv client list", "kv client list -o json"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The table shows the rights in force, including shared prefixes. A client's ROLE in its party is main, added or member.\n" +
+        "One administrator key is enough. Without one, the command uses the client key, which must have read access to every key.",
+      json:
+        '{"open":false,"clients":[{"id","name" or null,"state":"founding"|"granted"|"expired"|"revoked","keys","read","write",' +
+        '"expires","effective":{"party","isMain","parent","read","write","expires"}}],"rules"}; "effective" has the rights in force; a client that may propose also has "propose"; prefixes have the same format as in kv client grant',
+      examples: ["kv client list", "kv client list -o json"],
+    })
     .action(async (options: { readonly adminKey?: readonly string[] }, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const list = await listOf(invocation, administratorFiles(invocation.cluster, options.adminKey));

@@ -1,7 +1,7 @@
 /** `kv client`: shows and changes the clients and their rights, which administrators and parties decide. */
 
 import { isDeepStrictEqual } from "node:util";
-import { Command, InvalidArgumentError, Option } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import type { ClientRights } from "../../client/base/client-rights.ts";
 import { refuseStars } from "../../client/base/stars.ts";
 import { quotedBytes } from "../../client/base/text.ts";
@@ -15,9 +15,8 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { isPartyName, shownName } from "../../protocol/governance/names.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { withKv } from "../cluster/session.ts";
+import { Command } from "../input/command.ts";
 import { millisecondsIn } from "../input/durations.ts";
-import { helpTail } from "../input/globals.ts";
-import { bytesOption } from "../input/key-arguments.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readInput } from "../input/piped-files.ts";
@@ -51,7 +50,7 @@ interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
 export function clientCommand(io: Io): Command {
   return new Command("client")
     .description("manage clients and their access rights")
-    .addHelpText(...helpTail({ examples: ["kv client list", "kv client revoke ID"] }))
+    .helpTail({ examples: ["kv client list", "kv client revoke ID"] })
     .addCommand(addCommand(io))
     .addCommand(grantCommand(io))
     .addCommand(revokeCommand(io))
@@ -68,8 +67,8 @@ function hexPrefixes(flags: string, text: string): Option {
 
 function withRights(command: Command): Command {
   return command
-    .addOption(bytesOption("--read <prefix...>", "allow reading keys with this prefix"))
-    .addOption(bytesOption("--write <prefix...>", "allow writing keys with this prefix"))
+    .bytesOption("--read <prefix...>", "allow reading keys with this prefix")
+    .bytesOption("--write <prefix...>", "allow writing keys with this prefix")
     .option("--read-all", "allow reading all keys")
     .option("--write-all", "allow writing all keys")
     .addOption(base64Option())
@@ -115,22 +114,18 @@ function addCommand(io: Io): Command {
     .description("add a client to your party without administrator approval; its rights cannot exceed yours")
     .argument("<file>", "the new client's key file; it is created if it does not exist")
     .requiredOption("--name <name>", "PARTY/LABEL, with your party", parseName)
-    .addOption(
-      bytesOption("--may-propose <prefix...>", "allow reading keys with this prefix, and proposing changes of them"),
-    )
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Only a party's main client, which has the same name as the party, can add clients. They share its quota and its turn in the\n" +
-          "request queues. Adding the same key again replaces its name and rights. A client with --may-propose uses --propose without\n" +
-          "an administrator's key; its proposals start with no approval.",
-        json: '{"id","name","file"}',
-        examples: [
-          "kv client add shop.key --name alice/shop --read-all --write alice/shop/",
-          "kv client add ci.key --name alice/ci --may-propose config/",
-        ],
-      }),
-    )
+    .bytesOption("--may-propose <prefix...>", "allow reading keys with this prefix, and proposing changes of them")
+    .helpTail({
+      notes:
+        "Only a party's main client, which has the same name as the party, can add clients. They share its quota and its turn in the\n" +
+        "request queues. Adding the same key again replaces its name and rights. A client with --may-propose uses --propose without\n" +
+        "an administrator's key; its proposals start with no approval.",
+      json: '{"id","name","file"}',
+      examples: [
+        "kv client add shop.key --name alice/shop --read-all --write alice/shop/",
+        "kv client add ci.key --name alice/ci --may-propose config/",
+      ],
+    })
     .action(async (file: string, options: GrantCommandOptions & { readonly name: string }, command: Command) => {
       const { globals, format } = invocationOf(io, command);
       const { name, expires } = options;
@@ -157,26 +152,24 @@ function grantCommand(io: Io): Command {
     .option("--id <id>", "the client's id; the command checks that it matches the keys")
     .option("--keys <hex>", "the client's public keys, as printed by kv id")
     .option("--key-file <file>", "a file with the public keys: the output of kv id -o json, or 128 hexadecimal digits")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Unless it was created with --clients open, a cluster accepts only the clients in cluster.json and clients with a grant. To read a\n" +
-          "range, a client needs read access to every key in it. A client with only write access to a key can see its revisions, but not\n" +
-          "its value. With --name PARTY and no prefixes, a new key gets the rights and expiry of that party's main client.\n" +
-          "As CLIENT, a party's name means all of its main clients that have not expired.",
-        json:
-          '{"id","keys","read":[{"text":"a/","hex":"612f"}],"write":[],"expires":"2026-01-31T00:00:00.000Z" or null}, and "others" if there are several; ' +
-          PROPOSED_JSON,
-        examples: [
-          "kv client grant --key-file alice.pub --read shared/ --write alice/ --read alice/",
-          "kv client grant alice --add --write shared/ --propose",
-          "kv client grant ops/contractor --add --expires 30d",
-          "kv client grant --key-file new.pub --name alice --propose",
-          "kv client grant --keys HEX --read-all --expires 30d",
-          "kv client grant --key-file alice.pub --name alice/app --write shared/ --propose",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Unless it was created with --clients open, a cluster accepts only the clients in cluster.json and clients with a grant. To read a\n" +
+        "range, a client needs read access to every key in it. A client with only write access to a key can see its revisions, but not\n" +
+        "its value. With --name PARTY and no prefixes, a new key gets the rights and expiry of that party's main client.\n" +
+        "As CLIENT, a party's name means all of its main clients that have not expired.",
+      json:
+        '{"id","keys","read":[{"text":"a/","hex":"612f"}],"write":[],"expires":"2026-01-31T00:00:00.000Z" or null}, and "others" if there are several; ' +
+        PROPOSED_JSON,
+      examples: [
+        "kv client grant --key-file alice.pub --read shared/ --write alice/ --read alice/",
+        "kv client grant alice --add --write shared/ --propose",
+        "kv client grant ops/contractor --add --expires 30d",
+        "kv client grant --key-file new.pub --name alice --propose",
+        "kv client grant --keys HEX --read-all --expires 30d",
+        "kv client grant --key-file alice.pub --name alice/app --write shared/ --propose",
+      ],
+    })
     .action(async (client: string | undefined, options: GrantCommandOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const grants: NewGrant[] = [];
@@ -311,17 +304,15 @@ function revokeCommand(io: Io): Command {
     .argument("<client>", "client name or id (64 hexadecimal digits, or at least the first 8)", (id) =>
       id.toLowerCase(),
     )
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "A party's name means all of its main clients.\n" +
-          "A party's main client can permanently revoke the clients named PARTY or PARTY/LABEL without approval. Only administrators\n" +
-          "can revoke other clients, including those in cluster.json. Requests that the client has already sent may still be executed\n" +
-          "before the revocation.",
-        json: `{"id","revoked":true}, and "ids" if there are several; ${PROPOSED_JSON}`,
-        examples: ["kv client revoke ID", "kv client revoke alice/shop", "kv client revoke bob/app --propose"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "A party's name means all of its main clients.\n" +
+        "A party's main client can permanently revoke the clients named PARTY or PARTY/LABEL without approval. Only administrators\n" +
+        "can revoke other clients, including those in cluster.json. Requests that the client has already sent may still be executed\n" +
+        "before the revocation.",
+      json: `{"id","revoked":true}, and "ids" if there are several; ${PROPOSED_JSON}`,
+      examples: ["kv client revoke ID", "kv client revoke alice/shop", "kv client revoke bob/app --propose"],
+    })
     .action(async (client: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const own = await revokeOwnClient(invocation, options, client);
@@ -380,17 +371,15 @@ function limitCommand(io: Io): Command {
   return settingCommand("limit")
     .description("set the maximum number of clients (maxClients)")
     .argument("<clients>", "from 1 to 1000000", integerIn({ min: 1, max: CLIENTS_MAX }))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Replicas keep the sessions of this many clients, and evict the least recently used client when there are more. In a cluster\n" +
-          "created with kv init --clients listed, this is also the maximum number of clients with rights. The new\n" +
-          "limit overrides maxClients in cluster.json; the file does not change. A replica's /status endpoint\n" +
-          "shows the current limit.",
-        json: `{"maxClients":50000}; ${PROPOSED_JSON}`,
-        examples: ["kv client limit 50000"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Replicas keep the sessions of this many clients, and evict the least recently used client when there are more. In a cluster\n" +
+        "created with kv init --clients listed, this is also the maximum number of clients with rights. The new\n" +
+        "limit overrides maxClients in cluster.json; the file does not change. A replica's /status endpoint\n" +
+        "shows the current limit.",
+      json: `{"maxClients":50000}; ${PROPOSED_JSON}`,
+      examples: ["kv client limit 50000"],
+    })
     .action(async (maxClients: number, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       await submitChange(invocation, options, {

@@ -1,7 +1,7 @@
 /** `kv completion`: a shell script that completes commands, options and their choices, made from their definitions. */
-import { Argument, Command, type Option } from "commander";
+import { Argument, type Option, type Command as Parser } from "commander";
 import { shellWord } from "../../protocol/config/shell-words.ts";
-import { helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
 const SHELLS = ["bash", "zsh", "fish"] as const;
@@ -11,17 +11,15 @@ export function completionCommand(io: Io): Command {
   return new Command("completion")
     .description("print a shell completion script")
     .addArgument(new Argument("<shell>", "shell to generate the script for").choices(SHELLS))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "bash, in ~/.bashrc:  source <(kv completion bash)\n" +
-          "zsh, in ~/.zshrc:    source <(kv completion zsh)\n" +
-          "fish:                kv completion fish > ~/.config/fish/completions/kv.fish",
-        examples: ["kv completion bash"],
-      }),
-    )
-    .action(async (shell: Shell, _options: object, command: Command) => {
-      const program = command.parent as Command;
+    .helpTail({
+      notes:
+        "bash, in ~/.bashrc:  source <(kv completion bash)\n" +
+        "zsh, in ~/.zshrc:    source <(kv completion zsh)\n" +
+        "fish:                kv completion fish > ~/.config/fish/completions/kv.fish",
+      examples: ["kv completion bash"],
+    })
+    .action(async (shell: Shell, _options: object, command: Parser) => {
+      const program = command.parent as Parser;
       await writeOut(
         io,
         shell === "fish" ? fishScript(program) : `${shell === "zsh" ? ZSH : ""}${bashScript(program)}`,
@@ -37,27 +35,27 @@ autoload -U +X bashcompinit && bashcompinit
 interface CommandPath {
   /** The words after `kv`, for example `client grant`; empty for `kv` itself. */
   readonly path: string;
-  readonly command: Command;
+  readonly command: Parser;
 }
 
-function verbsOf(command: Command): Command[] {
+function verbsOf(command: Parser): Parser[] {
   const visible = command.createHelp().visibleCommands(command);
   return command.commands.filter((verb) => visible.includes(verb));
 }
 
-function pathsIn(command: Command, path = ""): CommandPath[] {
+function pathsIn(command: Parser, path = ""): CommandPath[] {
   const below = verbsOf(command).flatMap((verb) => pathsIn(verb, `${path} ${verb.name()}`.trim()));
   return [{ path, command }, ...below];
 }
 
-function optionsOf({ command }: CommandPath, program: Command): Option[] {
+function optionsOf({ command }: CommandPath, program: Parser): Option[] {
   const own = command === program ? [] : command.options;
   return [...own, ...program.options].filter(({ hidden }) => !hidden);
 }
 
 const takesValue = (option: Option): boolean => option.required || option.optional;
 
-function bashScript(program: Command): string {
+function bashScript(program: Parser): string {
   const paths = pathsIn(program);
   const choices = new Map<string, string>();
   const silent = new Set<string>();
@@ -97,7 +95,7 @@ complete -o default -F _kv kv
 `;
 }
 
-function fishScript(program: Command): string {
+function fishScript(program: Parser): string {
   const lines = pathsIn(program).flatMap((each) => {
     const names = verbsOf(each.command).map((verb) => verb.name());
     const inside = each.path.split(" ").filter((verb) => verb !== "");

@@ -5,14 +5,14 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { Command } from "commander";
 import { knownMembers, knownView } from "../../client/files/known-cluster.ts";
 import { readVariable } from "../../platform/environment.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
-import { chooseCluster, DEFAULT_DIRECTORY, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
+import { chooseCluster, DEFAULT_DIRECTORY, globalsOf, requireFormat } from "../input/globals.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { LocalReplicas } from "../local/local-replicas.ts";
 import { isFree } from "../local/new-directory.ts";
@@ -27,20 +27,18 @@ type DevOptions = Omit<InitOptions, "host">;
 
 export function devCommand(io: Io): Command {
   return addClusterOptions(new Command("dev").description("run a local development cluster until Ctrl-C"))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "If the directory does not exist, the command creates a new cluster in it, like kv init. An existing cluster keeps its data and\n" +
-          "its settings. The command starts every replica whose directory DIR/replica-N exists. Logs are in DIR/replica-N/server.log.\n" +
-          "Ctrl-C stops all replicas. kv ui shows the cluster in your browser, and can inject faults.",
-        examples: [
-          "kv dev",
-          "kv dev --mirrored pub/ --dir mirrored",
-          "kv dev --mode cft --dir three",
-          "kv dev --replicas 7 --dir seven --base-port 7200",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "If the directory does not exist, the command creates a new cluster in it, like kv init. An existing cluster keeps its data and\n" +
+        "its settings. The command starts every replica whose directory DIR/replica-N exists. Logs are in DIR/replica-N/server.log.\n" +
+        "Ctrl-C stops all replicas. kv ui shows the cluster in your browser, and can inject faults.",
+      examples: [
+        "kv dev",
+        "kv dev --mirrored pub/ --dir mirrored",
+        "kv dev --mode cft --dir three",
+        "kv dev --replicas 7 --dir seven --base-port 7200",
+      ],
+    })
     .action(async (options: DevOptions, command: Command) => {
       requireFormat(globalsOf(command), ["simple"]);
       const view = await existingOrNew(options, io, command);

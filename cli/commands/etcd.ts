@@ -5,7 +5,7 @@
 
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
-import { Command, InvalidArgumentError, Option } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import { type ApiServerOptions, loadEtcd, type MoveLeader, type ReplicaReport } from "../../apps/etcd/index.ts";
 import { levelTooLow } from "../../client/base/results.ts";
 import { newestFile } from "../../client/files/known-cluster.ts";
@@ -17,7 +17,8 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_SUPPORTED_MIN } from "../../protocol/base/levels.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
-import { chooseCluster, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
+import { chooseCluster, type Globals, globalsAndFormat } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
 import { governed } from "../proposal/connection.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -70,18 +71,16 @@ export function etcdCommand(io: Io): Command {
     .option("--tls-key <file>", "private key for the certificate (PEM)")
     .option("--tls-client-ca <file>", "require client certificates signed by this CA (PEM)")
     .option("--admin-key <file...>", "allow all etcd clients to move the leader, using these administrator key files")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "etcd clients connect to this address as they would to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
-          "Responses are verified against several replicas, so they are correct even if some replicas lie. Every etcd client gets all\n" +
-          "rights of this command's client key. Without --password-file, --tls-client-ca or --allow-anyone, only your own user is\n" +
-          "served; on systems other than Linux, that takes a Unix socket. Without --password-file, a login fails as in an etcd\n" +
-          "without authentication. With --admin-key, any client that gets in can also move the leader\n" +
-          "(etcdctl move-leader ID); the keys are used for nothing else. The command runs until Ctrl-C.",
-        examples: ["kv etcd", "kv etcd --listen 127.0.0.1:12379", "kv etcd --listen unix:etcd.sock"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "etcd clients connect to this address as they would to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
+        "Responses are verified against several replicas, so they are correct even if some replicas lie. Every etcd client gets all\n" +
+        "rights of this command's client key. Without --password-file, --tls-client-ca or --allow-anyone, only your own user is\n" +
+        "served; on systems other than Linux, that takes a Unix socket. Without --password-file, a login fails as in an etcd\n" +
+        "without authentication. With --admin-key, any client that gets in can also move the leader\n" +
+        "(etcdctl move-leader ID); the keys are used for nothing else. The command runs until Ctrl-C.",
+      examples: ["kv etcd", "kv etcd --listen 127.0.0.1:12379", "kv etcd --listen unix:etcd.sock"],
+    })
     .action(async (options: EtcdOptions, command: Command) => {
       const { globals } = globalsAndFormat(command, ["simple"]);
       const wanted = listenOptions(options);

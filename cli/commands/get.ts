@@ -1,6 +1,6 @@
 /** `kv get` and `kv delete`. Both exit with code 1 when the key does not exist. A prefix without keys is no failure. */
 
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import type { Consistency, DeletedRange } from "../../client/base/kv-types.ts";
 import { deletedOf } from "../../client/base/results.ts";
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
@@ -8,8 +8,8 @@ import { compare, op } from "../../client/kv/operations.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { namer } from "../cluster/writer-names.ts";
-import { globalsOf, helpTail } from "../input/globals.ts";
-import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
+import { Command } from "../input/command.ts";
+import { globalsOf } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelete } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
@@ -58,35 +58,33 @@ export function revisionOption(): Option {
 export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
   return addMirrorOptions(new Command("get"), ["consistency", "revision", "owner", "timeLeft"])
     .description("read a value")
-    .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
+    .bytesArgument("<key>", "key, 1 to 4096 bytes")
     .addOption(consistencyOption())
     .addOption(revisionOption())
     .addOption(stampsOption())
     .addOption(ownerOption())
     .option("--time-left", "also show the seconds until the key's TTL or lease ends, or - for a permanent key")
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. On a terminal, control\n" +
-          "characters are escaped as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints the revision, time and writer\n" +
-          "on a line before the value, and --owner and --time-left print their fields there.\n" +
-          `${MIRROR_NOTES}`,
-        json:
-          '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; also ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
-        examples: [
-          "kv get greeting",
-          "kv get greeting --stamps",
-          "kv get names/elm --owner",
-          "kv get session/7 --time-left",
-          "kv get readme -o raw > copy-of-readme",
-          "kv get greeting -o json",
-          "kv get greeting --revision 12",
-          "kv get pub/alice --mirror http://127.0.0.1:7300",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. On a terminal, control\n" +
+        "characters are escaped as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints the revision, time and writer\n" +
+        "on a line before the value, and --owner and --time-left print their fields there.\n" +
+        `${MIRROR_NOTES}`,
+      json:
+        '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
+        `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; also ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
+      examples: [
+        "kv get greeting",
+        "kv get greeting --stamps",
+        "kv get names/elm --owner",
+        "kv get session/7 --time-left",
+        "kv get readme -o raw > copy-of-readme",
+        "kv get greeting -o json",
+        "kv get greeting --revision 12",
+        "kv get pub/alice --mirror http://127.0.0.1:7300",
+      ],
+    })
     .action(async (key: string, options: GetOptions, command: Command) => {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);
@@ -134,18 +132,16 @@ interface DeleteOptions extends JointOptions, ArgumentForm, ReceiptOption {
 export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("delete"))
     .description("delete a key")
-    .addArgument(bytesArgument("[key]", "key, 1 to 4096 bytes"))
+    .bytesArgument("[key]", "key, 1 to 4096 bytes")
     .option("--if-revision <revision>", "delete only if the key is at this revision", parseRevision)
-    .addOption(bytesOption("--prefix <prefix>", "delete all keys with this prefix instead of a single key"))
+    .bytesOption("--prefix <prefix>", "delete all keys with this prefix instead of a single key")
     .addOption(receiptOption())
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes: `Exit code 1 if the key does not exist; a receipt then proves that. For a prefix, it is 0 even if no key was deleted.\n${RECEIPT_NOTE}`,
-        json: '{"key","deleted":true,"revision":"16"}, for a prefix {"deleted":3,"revision":"16"}; keyBase64 for bytes that are not UTF-8',
-        examples: ["kv delete greeting", "kv delete lock --if-revision 12", "kv delete --prefix session/"],
-      }),
-    )
+    .helpTail({
+      notes: `Exit code 1 if the key does not exist; a receipt then proves that. For a prefix, it is 0 even if no key was deleted.\n${RECEIPT_NOTE}`,
+      json: '{"key","deleted":true,"revision":"16"}, for a prefix {"deleted":3,"revision":"16"}; keyBase64 for bytes that are not UTF-8',
+      examples: ["kv delete greeting", "kv delete lock --if-revision 12", "kv delete --prefix session/"],
+    })
     .action(async (key: string | undefined, options: DeleteOptions, command: Command) => {
       const globals = globalsOf(command);
       if (options.prefix !== undefined) return await deletePrefix(io, { command, key, options });

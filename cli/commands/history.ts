@@ -1,6 +1,5 @@
 /** `kv history` prints the versions of a key, `kv count` counts keys, and `kv compact` deletes old history. */
 
-import { Command } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { requireResult } from "../../client/base/results.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -8,8 +7,8 @@ import { stripAdvice } from "../../protocol/store/refusal-messages.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { namedList } from "../cluster/writer-names.ts";
-import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
-import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
+import { Command } from "../input/command.ts";
+import { globalsAndFormat, globalsOf } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { limitOption, parseRevision } from "../input/numbers.ts";
 import { boundsOf, type RangeBounds } from "../input/range-bounds.ts";
@@ -34,25 +33,23 @@ interface HistoryCommandOptions extends ArgumentForm {
 export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
   return new Command("history")
     .description("list the retained versions of a key, newest first")
-    .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
+    .bytesArgument("<key>", "key, 1 to 4096 bytes")
     .addOption(limitOption("versions"))
     .option("--before <revision>", "only versions before this revision", parseRevision)
     .option("--keys-only", "omit the values")
     .addOption(stampsOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Exit code 1 if no version is retained. -o simple prints the revision, put or delete, key and value, separated by tabs and with\n" +
-          "control characters escaped. --stamps adds the time and writer after the revision.",
-        json:
-          'one line per version, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
-          '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
-          `also ${STAMP_FIELDS}`,
-        examples: ["kv history greeting", "kv history greeting --stamps", "kv history greeting --limit 10 -o table"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Exit code 1 if no version is retained. -o simple prints the revision, put or delete, key and value, separated by tabs and with\n" +
+        "control characters escaped. --stamps adds the time and writer after the revision.",
+      json:
+        'one line per version, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
+        '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
+        `also ${STAMP_FIELDS}`,
+      examples: ["kv history greeting", "kv history greeting --stamps", "kv history greeting --limit 10 -o table"],
+    })
     .action(async (key: string, options: HistoryCommandOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       const keyBytes = keyArgument(key, options);
@@ -102,19 +99,17 @@ interface CountCommandOptions extends RangeBounds {
 export function countCommand(io: Io): Command {
   return new Command("count")
     .description("count keys at a single revision")
-    .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix"))
-    .addOption(bytesOption("--from <key>", "start of the key range (inclusive)"))
-    .addOption(bytesOption("--to <key>", "end of the key range (exclusive)"))
+    .bytesOption("--prefix <prefix>", "only keys with this prefix")
+    .bytesOption("--from <key>", "start of the key range (inclusive)")
+    .bytesOption("--to <key>", "end of the key range (exclusive)")
     .addOption(revisionOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
-    .addHelpText(
-      ...helpTail({
-        notes: "Without --prefix, --from or --to, the command counts all keys.",
-        json: '{"count":3}',
-        examples: ["kv count", "kv count --prefix user/"],
-      }),
-    )
+    .helpTail({
+      notes: "Without --prefix, --from or --to, the command counts all keys.",
+      json: '{"count":3}',
+      examples: ["kv count", "kv count --prefix user/"],
+    })
     .action(async (options: CountCommandOptions, command: Command) => {
       const globals = globalsOf(command);
       const range = boundsOf(options);
@@ -129,17 +124,15 @@ export function compactCommand(io: Io): Command {
     .description("discard the history before a revision (needs all rights, or --propose)")
     .argument("[revision]", "oldest revision that remains readable", parseRevision)
     .option("--all", "discard all history before the current revision")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The cluster also compacts old history automatically; see kv retention. Data that exists at REVISION or later is not affected.\n" +
-          "Changes remain readable until they are 30 seconds old, so that running watches do not miss any. Disk space is then freed.\n" +
-          "The command succeeds once no read returns them, which takes up to 40 seconds. --timeout limits each request, not this wait.\n" +
-          "Exit code 4 if the history has already been compacted to a later revision.",
-        json: '{"oldest":"12"}',
-        examples: ["kv compact 12", "kv compact --all", "kv compact --all --propose"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The cluster also compacts old history automatically; see kv retention. Data that exists at REVISION or later is not affected.\n" +
+        "Changes remain readable until they are 30 seconds old, so that running watches do not miss any. Disk space is then freed.\n" +
+        "The command succeeds once no read returns them, which takes up to 40 seconds. --timeout limits each request, not this wait.\n" +
+        "Exit code 4 if the history has already been compacted to a later revision.",
+      json: '{"oldest":"12"}',
+      examples: ["kv compact 12", "kv compact --all", "kv compact --all --propose"],
+    })
     .action(async (revision: bigint | undefined, options: JointOptions & { all?: true }, command: Command) => {
       if (revision === undefined && !options.all)
         throw usageError("specify the oldest revision to keep, or discard all history with --all");

@@ -1,7 +1,6 @@
 /** `kv id`, `kv client-key` and `kv admin-key`: show the public part of a key file, and create keys. */
 
 import { rmSync, writeFileSync } from "node:fs";
-import { Command } from "commander";
 import { variableFiles } from "../../client/files/variable-files.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { hex } from "../../protocol/base/bytes.ts";
@@ -15,14 +14,8 @@ import {
   publicKeysBytes,
 } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import {
-  chooseCluster,
-  chooseIdentity,
-  globalsOf,
-  helpTail,
-  refuseEmptyVariable,
-  requireFormat,
-} from "../input/globals.ts";
+import { Command } from "../input/command.ts";
+import { chooseCluster, chooseIdentity, globalsOf, refuseEmptyVariable, requireFormat } from "../input/globals.ts";
 import { readInput } from "../input/piped-files.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
@@ -40,13 +33,11 @@ export function idCommand(io: Io): Command {
   return new Command("id")
     .description("print the client id and public keys of a key file, to send to an administrator")
     .argument("[file]", "client key file (default: --identity, else client.key next to the cluster file)")
-    .addHelpText(
-      ...helpTail({
-        notes: "-o raw prints only the id.",
-        json: '{"file","id","keys"}; this is the input for kv client grant --key-file',
-        examples: ["kv id", "kv id alice.key -o json > alice.pub"],
-      }),
-    )
+    .helpTail({
+      notes: "-o raw prints only the id.",
+      json: '{"file","id","keys"}; this is the input for kv client grant --key-file',
+      examples: ["kv id", "kv id alice.key -o json > alice.pub"],
+    })
     .action(async (file: string | undefined, _options: object, command: Command) => {
       const globals = globalsOf(command);
       const path = file ?? globals.identity ?? chooseIdentity(globals, chooseCluster(globals));
@@ -59,15 +50,13 @@ export function clientKeyCommand(io: Io): Command {
   return new Command("client-key")
     .description("create a client key file (mode 0600) and print its id and public keys")
     .argument("<file>", "file to create; it must not exist")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Keep the file private. If the cluster accepts only listed clients, send the id and the public keys to an administrator, who\n" +
-          "can grant you rights with kv client grant.",
-        json: '{"file","id","keys"}',
-        examples: ["kv client-key alice.key", "kv get greeting --identity alice.key"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Keep the file private. If the cluster accepts only listed clients, send the id and the public keys to an administrator, who\n" +
+        "can grant you rights with kv client grant.",
+      json: '{"file","id","keys"}',
+      examples: ["kv client-key alice.key", "kv get greeting --identity alice.key"],
+    })
     .action(async (file: string, _options: object, command: Command) => {
       const globals = globalsOf(command);
       const identity = newIdentity(nodeCrypto);
@@ -80,15 +69,13 @@ export function adminKeyCommand(io: Io): Command {
   return new Command("admin-key")
     .description("create an administrator key file (mode 0600) and print its public key")
     .argument("<file>", "file to create; it must not exist")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The key becomes valid once the current administrators add it with kv view set-administrators, so send them the output.\n" +
-          "Anyone who has the file can sign as this administrator. Store it offline, not on a replica.",
-        json: '{"file","signKey"}; this is the input for kv view set-administrators',
-        examples: ["kv admin-key alice-admin.key -o json > alice.pub"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The key becomes valid once the current administrators add it with kv view set-administrators, so send them the output.\n" +
+        "Anyone who has the file can sign as this administrator. Store it offline, not on a replica.",
+      json: '{"file","signKey"}; this is the input for kv view set-administrators',
+      examples: ["kv admin-key alice-admin.key -o json > alice.pub"],
+    })
     .action(async (file: string, _options: object, command: Command) => {
       const format = requireFormat(globalsOf(command), ["simple", "json"]);
       const identity = newIdentity(nodeCrypto);

@@ -1,6 +1,6 @@
 /** `kv import` and `kv export`: copy all records into and out of the cluster. */
 
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import { entriesWithLeases, newestRevision } from "../../admin/reads/entries-with-leases.ts";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
@@ -15,11 +15,11 @@ import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
+import { Command } from "../input/command.ts";
 import { parseTtl } from "../input/durations.ts";
 import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
-import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { type Globals, globalsAndFormat } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
-import { bytesOption } from "../input/key-arguments.ts";
 import { base64Option } from "../input/keys.ts";
 import { isStdin } from "../input/piped-files.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
@@ -110,11 +110,9 @@ export function importCommand(io: Io): Command {
         .choices(CONFIG_FORMATS)
         .conflicts("fromEtcd"),
     )
-    .addOption(
-      bytesOption(
-        "--prefix <prefix>",
-        "with --format, put this before each name; with --from-etcd, copy only the keys with this prefix",
-      ),
+    .bytesOption(
+      "--prefix <prefix>",
+      "with --format, put this before each name; with --from-etcd, copy only the keys with this prefix",
     )
     .option(...PLAIN_KEYS_OPTION)
     .option("--etcd-cacert <file>", "CA certificate for verifying etcd (PEM; default: ETCDCTL_CACERT)")
@@ -140,7 +138,7 @@ export function importCommand(io: Io): Command {
     .option("--allow-empty-values", "accept etcdctl output whose values are all empty, as with --keys-only")
     .addOption(formerViewOption())
     .option("--yes", "has no effect, because the import asks no question")
-    .addHelpText(...helpTail(IMPORT_HELP))
+    .helpTail(IMPORT_HELP)
     .action((file: string | undefined, given: ImportOptions, command: Command) => importKeys(io, file, given, command));
 }
 
@@ -319,7 +317,7 @@ const EXPORT_HELP = {
 export function exportCommand(io: Io): Command {
   return new Command("export")
     .description("export keys as JSON lines, sorted bytewise by key")
-    .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix; the right to read them is enough"))
+    .bytesOption("--prefix <prefix>", "only keys with this prefix; the right to read them is enough")
     .addOption(
       new Option("--format <format>", "write a configuration file instead of JSON lines").choices(CONFIG_FORMATS),
     )
@@ -343,7 +341,7 @@ export function exportCommand(io: Io): Command {
     .option("--no-marks", "write only the records, without the prefix and the number of keys")
     .addOption(base64Option())
     .addOption(consistencyOption())
-    .addHelpText(...helpTail(EXPORT_HELP))
+    .helpTail(EXPORT_HELP)
     .action(async (options: ExportOptions, command: Command) => {
       const { globals } = globalsAndFormat(command, ["simple", "json"]);
       const { consistency, revision, format, nested } = options;

@@ -1,6 +1,6 @@
 /** `kv increment`: adds to a counter. */
 
-import { Argument, Command } from "commander";
+import { Argument } from "commander";
 import { readResult, requireResult } from "../../client/base/results.ts";
 import { incrementedOf } from "../../client/commands/derived-writes.ts";
 import type { IncrementOperation } from "../../client/commands/txn-types.ts";
@@ -8,9 +8,9 @@ import { op } from "../../client/kv/operations.ts";
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
+import { Command } from "../input/command.ts";
 import { creationOf, type ExpiryFlags, leaseOption, ttlOption } from "../input/expiry.ts";
-import { globalsOf, helpTail } from "../input/globals.ts";
-import { bytesArgument } from "../input/key-arguments.ts";
+import { globalsOf } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseAmount } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -26,7 +26,7 @@ interface Options extends ArgumentForm, ReceiptOption, ExpiryFlags {
 export function incrementCommand(io: Io): Command {
   return new Command("increment")
     .description("add to a counter, and print its new value")
-    .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
+    .bytesArgument("<key>", "key, 1 to 4096 bytes")
     .addArgument(new Argument("[by]", "integer to add, which may be negative (default: 1)").argParser(parseAmount))
     .option("--min <integer>", "change nothing if the new value would be lower", parseAmount)
     .option("--max <integer>", "change nothing if the new value would be higher", parseAmount)
@@ -34,20 +34,18 @@ export function incrementCommand(io: Io): Command {
     .addOption(ttlOption())
     .addOption(receiptOption())
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes: `A counter is a signed 64-bit integer as decimal text, and a missing key counts as 0. A key that exists keeps its TTL or
+    .helpTail({
+      notes: `A counter is a signed 64-bit integer as decimal text, and a missing key counts as 0. A key that exists keeps its TTL or
 lease, so --ttl and --lease apply only to a new one. Exit code 4 if the new value would be out of range (OUT_OF_RANGE), or the
 key holds something else (NOT_AN_INTEGER).
 ${RECEIPT_NOTE}`,
-        json: '{"key","value":"5","revision":"12"}; keyBase64 for bytes that are not UTF-8',
-        examples: [
-          "kv increment visits",
-          "kv increment stock/lamp -2 --min 0",
-          "kv increment calls/ada --max 100 --ttl 1m",
-        ],
-      }),
-    )
+      json: '{"key","value":"5","revision":"12"}; keyBase64 for bytes that are not UTF-8',
+      examples: [
+        "kv increment visits",
+        "kv increment stock/lamp -2 --min 0",
+        "kv increment calls/ada --max 100 --ttl 1m",
+      ],
+    })
     .action(async (text: string, by: bigint | undefined, options: Options, command: Command) => {
       const globals = globalsOf(command);
       const key = keyArgument(text, options);

@@ -1,7 +1,7 @@
 /** `kv init`: writes the files of a new cluster, of one joining replica (--join), or a replica's next keys. */
 
 import { join } from "node:path";
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import { knownView } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
@@ -12,14 +12,8 @@ import { type ClusterFile, revisionOffsetAt, rotationOf } from "../../protocol/m
 import { type FaultModel, type Mode, quorumOf, ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
 import { modeText } from "../cluster/status-text.ts";
-import {
-  chooseCluster,
-  DEFAULT_DIRECTORY,
-  type Globals,
-  globalsOf,
-  helpTail,
-  requireFormat,
-} from "../input/globals.ts";
+import { Command } from "../input/command.ts";
+import { chooseCluster, DEFAULT_DIRECTORY, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
@@ -195,7 +189,7 @@ export function initCommand(io: Io): Command {
       "--rotate-key [node.yaml]",
       "create new keys for this replica, or for the one configured by QUORATE_ variables; then activate them with kv view rotate-key",
     )
-    .addHelpText(...helpTail(HELP))
+    .helpTail(HELP)
     .action(async (options: InitCommandOptions, command: Command) => {
       const format = requireFormat(globalsOf(command), ["simple", "json"]);
       refuseMixed(options, command);

@@ -1,6 +1,7 @@
 /** `kv lease`: grants, renews, revokes and lists leases. */
+
 import { setTimeout as pause } from "node:timers/promises";
-import { Argument, Command } from "commander";
+import { Argument } from "commander";
 import type { LeaseState } from "../../client/base/kv-types.ts";
 import type { LeaseId } from "../../client/base/lease.ts";
 import { expected } from "../../client/base/results.ts";
@@ -10,8 +11,9 @@ import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
+import { Command } from "../input/command.ts";
 import { parseTtl } from "../input/durations.ts";
-import { globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf } from "../input/globals.ts";
 import { parseLease } from "../input/numbers.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
@@ -21,7 +23,7 @@ import { tableText } from "../terminal/text.ts";
 export function leaseCommand(io: Io): Command {
   return new Command("lease")
     .description("manage leases, which give keys a time to live (TTL)")
-    .addHelpText(...helpTail({ examples: ["kv lease grant 60", "kv lease list"] }))
+    .helpTail({ examples: ["kv lease grant 60", "kv lease list"] })
     .addCommand(grantCommand(io))
     .addCommand(keepCommand(io))
     .addCommand(revokeCommand(io))
@@ -39,14 +41,12 @@ function grantCommand(io: Io): Command {
   return new Command("grant")
     .description("create a lease")
     .argument("<duration>", `TTL, such as 60 or 10m; at least ${LEASE_SECONDS_MIN} seconds`, parseTtl)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The command does not renew the lease. Attach keys with kv put --lease ID, and keep the lease alive with kv lease keep ID.",
-        json: '{"id":"00000000075bcd15","seconds":60}',
-        examples: ["kv lease grant 60", "id=$(kv lease grant 60 -o raw) && kv put worker/7 ready --lease $id"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The command does not renew the lease. Attach keys with kv put --lease ID, and keep the lease alive with kv lease keep ID.",
+      json: '{"id":"00000000075bcd15","seconds":60}',
+      examples: ["kv lease grant 60", "id=$(kv lease grant 60 -o raw) && kv put worker/7 ready --lease $id"],
+    })
     .action(async (seconds: number, _options: object, command: Command) => {
       const globals = globalsOf(command);
       const lease = await withKv(globals, io, (kv) => settledWrite<Granted>(kv, kv.lease(seconds), grantedOf));
@@ -71,14 +71,12 @@ function keepCommand(io: Io): Command {
     .description("keep a lease alive until Ctrl-C")
     .addArgument(idArgument())
     .option("--once", "renew the lease once and exit")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "On Ctrl-C the command exits with code 0, and the lease expires after its TTL. Exit code 4 if the lease no longer exists.",
-        json: 'one line after the first renewal, {"id":"00000000075bcd15","seconds":60}',
-        examples: ["kv lease keep 00000000075bcd15", "kv lease keep 00000000075bcd15 --once"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "On Ctrl-C the command exits with code 0, and the lease expires after its TTL. Exit code 4 if the lease no longer exists.",
+      json: 'one line after the first renewal, {"id":"00000000075bcd15","seconds":60}',
+      examples: ["kv lease keep 00000000075bcd15", "kv lease keep 00000000075bcd15 --once"],
+    })
     .action(async (id: LeaseId, options: { once?: true }, command: Command) => {
       const globals = globalsOf(command);
       const renewed = async (kv: BytesKv, signal?: AbortSignal): Promise<number> => {
@@ -128,16 +126,14 @@ function revokeCommand(io: Io): Command {
     .description("revoke a lease and delete its keys")
     .addArgument(idArgument())
     .option("--owner <client>", "only if the lease belongs to this client, as shown by kv lease list")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Allowed for the lease's owner, its party's main client, and clients with all rights. If the owner chose the lease id, the\n" +
-          "others must pass --owner. Keys with --ttl share their leases, so such a lease always needs --owner; to end one\n" +
-          "key early, use kv delete.",
-        json: '{"deleted":3,"revision":"17"}',
-        examples: ["kv lease revoke 00000000075bcd15"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Allowed for the lease's owner, its party's main client, and clients with all rights. If the owner chose the lease id, the\n" +
+        "others must pass --owner. Keys with --ttl share their leases, so such a lease always needs --owner; to end one\n" +
+        "key early, use kv delete.",
+      json: '{"deleted":3,"revision":"17"}',
+      examples: ["kv lease revoke 00000000075bcd15"],
+    })
     .action(async (id: LeaseId, { owner }: { owner?: string }, command: Command) => {
       const globals = globalsOf(command);
       const outcome = await withKv(globals, io, (kv) =>
@@ -153,13 +149,11 @@ function revokeCommand(io: Io): Command {
 function listCommand(io: Io): Command {
   return new Command("list")
     .description("list the leases of all clients (needs all rights) or, for a main client, of its party")
-    .addHelpText(
-      ...helpTail({
-        notes: "-o simple prints the lease id, its TTL, the remaining seconds and the owner, separated by tabs.",
-        json: 'one line per lease, {"id":"00000000075bcd15","seconds":60,"leftMs":41200,"owner":"<client id>"}',
-        examples: ["kv lease list", "kv lease list -o table"],
-      }),
-    )
+    .helpTail({
+      notes: "-o simple prints the lease id, its TTL, the remaining seconds and the owner, separated by tabs.",
+      json: 'one line per lease, {"id":"00000000075bcd15","seconds":60,"leftMs":41200,"owner":"<client id>"}',
+      examples: ["kv lease list", "kv lease list -o table"],
+    })
     .action(async (_options: object, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       await withKv(globals, io, (kv) => writeLeases(io, format, kv.leases()));

@@ -1,11 +1,11 @@
 /** `kv list`: prints one level below a prefix, as folders and keys. */
-import { Command } from "commander";
+
 import type { Child, Consistency, Entry, KeyEntry } from "../../client/base/kv-types.ts";
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
-import { globalsAndFormat, helpTail } from "../input/globals.ts";
-import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
+import { Command } from "../input/command.ts";
+import { globalsAndFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -29,24 +29,22 @@ interface ListOptions extends ArgumentForm {
 export function listCommand(io: Io): Command {
   return new Command("list")
     .description("list one level below a prefix, as folders and keys")
-    .addArgument(bytesArgument("[prefix]", "prefix, usually ending with the delimiter (default: the top level)"))
-    .addOption(bytesOption("--prefix <prefix>", "the same as the argument"))
-    .addOption(bytesOption("--delimiter <text>", "separates the levels of a key (default: /)"))
+    .bytesArgument("[prefix]", "prefix, usually ending with the delimiter (default: the top level)")
+    .bytesOption("--prefix <prefix>", "the same as the argument")
+    .bytesOption("--delimiter <text>", "separates the levels of a key (default: /)")
     .addOption(limitOption("lines"))
     .option("--keys-only", "omit the values")
     .addOption(ownerOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addOption(revisionOption())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Keys that are equal up to the next delimiter are printed once, as a folder that ends with the delimiter. The time does not\n" +
-          "depend on the number of keys in the folders. Other keys are printed as by kv range.",
-        json: 'one line per child: {"type":"folder","key"}, or an entry as from kv range',
-        examples: ["kv list", "kv list user/", "kv list session: --delimiter : --keys-only"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Keys that are equal up to the next delimiter are printed once, as a folder that ends with the delimiter. The time does not\n" +
+        "depend on the number of keys in the folders. Other keys are printed as by kv range.",
+      json: 'one line per child: {"type":"folder","key"}, or an entry as from kv range',
+      examples: ["kv list", "kv list user/", "kv list session: --delimiter : --keys-only"],
+    })
     .action(async (given: string | undefined, options: ListOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       if (given !== undefined && options.prefix !== undefined) throw usageError("specify PREFIX or --prefix, not both");

@@ -5,7 +5,7 @@
  * - Its remaining processes are terminated before the lock is released. Only its daemons outlive a normal exit.
  * - If this process is killed or stopped, its guard terminates the command.
  */
-import { Command } from "commander";
+
 import { onAbort } from "../../client/base/cancelling.ts";
 import type { Lock } from "../../client/locking/lock.ts";
 import { latin1, textOf, utf8 } from "../../protocol/base/bytes.ts";
@@ -14,8 +14,9 @@ import { hasSdkName } from "../../protocol/store/lock-queue.ts";
 import { keyText } from "../../protocol/store/refusal-text.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import type { BytesKv } from "../cluster/session.ts";
+import { Command } from "../input/command.ts";
 import { millisecondsIn, WAIT_MAX } from "../input/durations.ts";
-import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { type Globals, globalsAndFormat } from "../input/globals.ts";
 import { checkKey } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { startGuard } from "../running/guarding.ts";
@@ -65,24 +66,22 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
       "with --wait: the exit code if another client has the lock, from 0 to 255 (default: 3)",
       integerIn({ min: 0, max: 255 }),
     )
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Clients acquire the lock in the order in which they requested it. The exit code is that of COMMAND, or 3 if --wait times out.\n" +
-          "--conflict-exit-code tells a held lock from a cluster that does not answer, for which the exit code stays 3.\n" +
-          "If the lock may have been lost, COMMAND and its children receive SIGTERM, then SIGKILL after 5 s, and the exit code is 4. They\n" +
-          "are also terminated if kv itself exits.\n" +
-          "COMMAND gets two environment variables. KV_FENCING_NUMBER is a fencing token that increases with each holder: any external\n" +
-          "system that COMMAND changes should reject a token lower than one it has already seen. KV_LOCK_HELD is a kv txn condition that\n" +
-          // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the shell's syntax
-          'lets only the current holder write; use it as "${KV_LOCK_HELD:?}", which fails if it is not set.',
-        examples: [
-          "kv lock reports ./make-reports.sh",
-          `kv lock reports --wait 10s -- sh -c 'echo "holder $KV_FENCING_NUMBER"'`,
-          "kv lock nightly --wait 0 --conflict-exit-code 0 -- ./nightly.sh",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Clients acquire the lock in the order in which they requested it. The exit code is that of COMMAND, or 3 if --wait times out.\n" +
+        "--conflict-exit-code tells a held lock from a cluster that does not answer, for which the exit code stays 3.\n" +
+        "If the lock may have been lost, COMMAND and its children receive SIGTERM, then SIGKILL after 5 s, and the exit code is 4. They\n" +
+        "are also terminated if kv itself exits.\n" +
+        "COMMAND gets two environment variables. KV_FENCING_NUMBER is a fencing token that increases with each holder: any external\n" +
+        "system that COMMAND changes should reject a token lower than one it has already seen. KV_LOCK_HELD is a kv txn condition that\n" +
+        // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the shell's syntax
+        'lets only the current holder write; use it as "${KV_LOCK_HELD:?}", which fails if it is not set.',
+      examples: [
+        "kv lock reports ./make-reports.sh",
+        `kv lock reports --wait 10s -- sh -c 'echo "holder $KV_FENCING_NUMBER"'`,
+        "kv lock nightly --wait 0 --conflict-exit-code 0 -- ./nightly.sh",
+      ],
+    })
     .action(async (_name: string, _words: unknown, options: LockOptions, command: Command) => {
       const { globals } = globalsAndFormat(command, ["simple"]);
       const { own, after: words } = wordsOf(command);

@@ -1,8 +1,10 @@
 /** `kv mirror`: serves one prefix with proofs over HTTP (docs/operating/mirrors.md). */
-import { Command, Option } from "commander";
+
+import { Option } from "commander";
 import { mirroredFault } from "../../protocol/config/mirrored.ts";
+import { Command } from "../input/command.ts";
 import { WAIT_MAX, wholeSecondsIn } from "../input/durations.ts";
-import { chooseCluster, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { chooseCluster, globalsAndFormat } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -34,16 +36,14 @@ export function mirrorCommand(io: Io): Command {
         .argParser(wholeSecondsIn({ min: "1s", max: WAIT_MAX }))
         .default(5, "5s"),
     )
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Readers verify each response against a quorum-signed tree head, so they need not trust the mirror or a cache in front of it;\n" +
-          "see kv get --mirror. Anyone who can reach the address can read the whole prefix, including from a web page. The mirror's\n" +
-          "client key needs only read access to the prefix. The command prints its address once it has fetched its first tree head.",
-        json: '{"url","prefix","revision":"15","keys":3}',
-        examples: ["kv mirror --prefix pub/", "kv mirror --prefix pub/ --listen 127.0.0.1:8080 --every 1s"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Readers verify each response against a quorum-signed tree head, so they need not trust the mirror or a cache in front of it;\n" +
+        "see kv get --mirror. Anyone who can reach the address can read the whole prefix, including from a web page. The mirror's\n" +
+        "client key needs only read access to the prefix. The command prints its address once it has fetched its first tree head.",
+      json: '{"url","prefix","revision":"15","keys":3}',
+      examples: ["kv mirror --prefix pub/", "kv mirror --prefix pub/ --listen 127.0.0.1:8080 --every 1s"],
+    })
     .action(async (options: MirrorOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const prefix = options.all ? "" : options.prefix;

@@ -1,12 +1,11 @@
 /** `kv name`: the names of members, administrators and clients (protocol section 11). */
 
 import { existsSync } from "node:fs";
-import { Command } from "commander";
 import type { Governance } from "../../admin/governance.ts";
 import type { KeyName } from "../../admin/review/standard-steps.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
-import { helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
 import { namedKeyIn } from "../input/public-keys.ts";
 import { invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
 import { keyMeant, mayName, WHOLE_KEY } from "../proposal/keys.ts";
@@ -28,12 +27,10 @@ interface Known {
 export function nameCommand(io: Io): Command {
   return new Command("name")
     .description("list and set the names of replicas, administrators and clients")
-    .addHelpText(
-      ...helpTail({
-        notes: "A name is PARTY or PARTY/LABEL. All keys with the same PARTY belong to one party.",
-        examples: ["kv name list", "kv name set 0=alice 1=bob"],
-      }),
-    )
+    .helpTail({
+      notes: "A name is PARTY or PARTY/LABEL. All keys with the same PARTY belong to one party.",
+      examples: ["kv name list", "kv name set 0=alice 1=bob"],
+    })
     .addCommand(listCommand(io))
     .addCommand(setCommand(io));
 }
@@ -63,14 +60,11 @@ function listCommand(io: Io): Command {
   return new Command("list")
     .description("show all replicas, administrators and clients with their keys and names")
     .option(...READER_KEY_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          'The role "none" is a key that has a name, but no role in the cluster, such as the key of a former party.',
-        json: '{"names":[{"key","role":"replica"|"administrator"|"client"|"none","replica":0 or null,"name" or null}]}',
-        examples: ["kv name list"],
-      }),
-    )
+    .helpTail({
+      notes: 'The role "none" is a key that has a name, but no role in the cluster, such as the key of a former party.',
+      json: '{"names":[{"key","role":"replica"|"administrator"|"client"|"none","replica":0 or null,"name" or null}]}',
+      examples: ["kv name list"],
+    })
     .action(async (options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const names = await reading(invocation, options, knownTo);
@@ -92,15 +86,13 @@ function setCommand(io: Io): Command {
     .option("--dry-run", "show the steps, but do not sign them")
     .addOption(forceOption());
   return withPropose(command)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "WHO is a replica id; a key or client id, or its first 8 digits (see kv name list); an existing name that belongs to only one\n" +
-          "key; or a file with the output of kv admin-key -o json or kv id -o json.",
-        json: `{"applied":true,"steps":[{"type","title","fields"}]}; ${PROPOSED_JSON}`,
-        examples: ["kv name set 0=alice 1=bob", "kv name set alice.pub=alice/app --propose"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "WHO is a replica id; a key or client id, or its first 8 digits (see kv name list); an existing name that belongs to only one\n" +
+        "key; or a file with the output of kv admin-key -o json or kv id -o json.",
+      json: `{"applied":true,"steps":[{"type","title","fields"}]}; ${PROPOSED_JSON}`,
+      examples: ["kv name set 0=alice 1=bob", "kv name set alice.pub=alice/app --propose"],
+    })
     .action(async (pairs: readonly string[], options: ProposeOptions) => {
       const invocation = invocationOf(io, command);
       const wanted = pairs.map(pairIn);

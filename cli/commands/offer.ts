@@ -1,9 +1,8 @@
 /** `kv offer`: offers an owned key to another party. */
-import { Command } from "commander";
+
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
-import { helpTail } from "../input/globals.ts";
-import { bytesArgument } from "../input/key-arguments.ts";
+import { Command } from "../input/command.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
@@ -13,20 +12,18 @@ import { printable } from "../terminal/text.ts";
 export function offerCommand(io: Io): Command {
   return new Command("offer")
     .description("offer to transfer ownership of a key to another party")
-    .addArgument(bytesArgument("<key>", "a key that your party owns, or the name of such a folder"))
+    .bytesArgument("<key>", "a key that your party owns, or the name of such a folder")
     .argument("[party]", "the recipient, which becomes the owner when it next puts the key", (name) =>
       name.toLowerCase(),
     )
     .option("--cancel", "cancel the offer; allowed for the key's owner and both parties to the offer")
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Any change to the key voids the offer. The offer is stored as .quorate/offer/KEY and counts toward your quota until deleted.",
-        json: '{"key","party" or null,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
-        examples: ["kv offer names/elm bob", "kv offer names/elm --cancel"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Any change to the key voids the offer. The offer is stored as .quorate/offer/KEY and counts toward your quota until deleted.",
+      json: '{"key","party" or null,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
+      examples: ["kv offer names/elm bob", "kv offer names/elm --cancel"],
+    })
     .action(
       async (text: string, party: string | undefined, options: ArgumentForm & { cancel?: true }, command: Command) => {
         const { globals, format } = invocationOf(io, command);

@@ -1,6 +1,7 @@
 /** `kv party`: parties that do not trust each other found a cluster, or join one (protocol section 11, "Founding"). */
+
 import { join } from "node:path";
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import type { JoiningParty, ProposedChange } from "../../admin/route/steps.ts";
 import { isIdentity } from "../../admin/signers/signer.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
@@ -13,17 +14,16 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
+import { Command } from "../input/command.ts";
 import {
   chooseCluster,
   DEFAULT_DIRECTORY,
   type Globals,
   globalsAndFormat,
   globalsOf,
-  helpTail,
   requireFormat,
 } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
-import { bytesOption } from "../input/key-arguments.ts";
 import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn, parseSize } from "../input/numbers.ts";
 import { programWord } from "../input/pasted.ts";
@@ -76,15 +76,13 @@ export function partyCommand(io: Io): Command {
     .addCommand(partyInitCommand(io))
     .addCommand(foundCommand(io))
     .addCommand(fingerprintCommand(io))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "A party is an organisation with one replica, one administrator key and one client. Its secret keys never leave it.\n" +
-          "To found a cluster, each party runs kv party init, sends its party file to all others, runs kv party found, and compares the\n" +
-          "fingerprint with every other party.",
-        examples: ["kv party init alice --host q.alice.example --dir q", "kv party fingerprint"],
-      }),
-    );
+    .helpTail({
+      notes:
+        "A party is an organisation with one replica, one administrator key and one client. Its secret keys never leave it.\n" +
+        "To found a cluster, each party runs kv party init, sends its party file to all others, runs kv party found, and compares the\n" +
+        "fingerprint with every other party.",
+      examples: ["kv party init alice --host q.alice.example --dir q", "kv party fingerprint"],
+    });
   for (const command of partyChangeCommands(io)) party.addCommand(command);
   return party;
 }
@@ -123,23 +121,21 @@ function partyInitCommand(io: Io): Command {
     .addOption(id("--id <id>", "id of the new replica (default: the next unused id)"))
     .addOption(id("--replaces <id>", "id of the replica whose address the new one takes over"))
     .addOption(mirroredOption("with --join: "))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The command writes the secret keys replica.key, admin.key and client.key into DIR, and the public NAME.party.json.\n" +
-          "Only the party file leaves DIR. You can move admin.key to an offline machine right away.\n" +
-          "The first two ports must be reachable by others. The admin port listens on 127.0.0.1.\n" +
-          "--join also writes cluster.json, node.yaml, join.json and data, so that kv-server can start immediately. Ids must increase: if\n" +
-          "two parties are waiting to join, the second needs a higher --id.",
-        json:
-          '{"directory","name","partyFile","keys":{"replica","admin","client"}} where keys has the signing keys and the client id; ' +
-          '--join adds "replica" and "fingerprint"',
-        examples: [
-          "kv party init alice --host q.alice.example --dir q",
-          "kv party init erin --host q.erin.example --dir erin --join --cluster cluster.json",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The command writes the secret keys replica.key, admin.key and client.key into DIR, and the public NAME.party.json.\n" +
+        "Only the party file leaves DIR. You can move admin.key to an offline machine right away.\n" +
+        "The first two ports must be reachable by others. The admin port listens on 127.0.0.1.\n" +
+        "--join also writes cluster.json, node.yaml, join.json and data, so that kv-server can start immediately. Ids must increase: if\n" +
+        "two parties are waiting to join, the second needs a higher --id.",
+      json:
+        '{"directory","name","partyFile","keys":{"replica","admin","client"}} where keys has the signing keys and the client id; ' +
+        '--join adds "replica" and "fingerprint"',
+      examples: [
+        "kv party init alice --host q.alice.example --dir q",
+        "kv party init erin --host q.erin.example --dir erin --join --cluster cluster.json",
+      ],
+    })
     .action((name: string, options: PartyInitOptions, command: Command) =>
       initParty(io, globalsOf(command), name, options),
     );
@@ -214,15 +210,13 @@ async function fingerprintText(file: ClusterFile): Promise<string> {
 function fingerprintCommand(io: Io): Command {
   return new Command("fingerprint")
     .description("print the cluster file's fingerprint, to compare with the other parties")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The fingerprint covers the whole cluster file and, indirectly, charter.json. It stays the same when members change.\n" +
-          "Compare all digits, over a channel that nobody else controls, such as a phone call. The command runs offline, without a key.",
-        json: '{"fingerprint","clusterId"}',
-        examples: ["kv party fingerprint", "kv party fingerprint --cluster cluster.json"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The fingerprint covers the whole cluster file and, indirectly, charter.json. It stays the same when members change.\n" +
+        "Compare all digits, over a channel that nobody else controls, such as a phone call. The command runs offline, without a key.",
+      json: '{"fingerprint","clusterId"}',
+      examples: ["kv party fingerprint", "kv party fingerprint --cluster cluster.json"],
+    })
     .action(async (_: unknown, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { file } = chooseCluster(globals);
@@ -255,11 +249,10 @@ function foundCommand(io: Io): Command {
     )
     .option("--quota <size>", "the default quota of each party, such as 1GiB", parseSize)
     .option("--no-quota", "let each party store any amount; several parties must choose this or --quota")
-    .addOption(
-      bytesOption(
-        "--rule <prefix=rule>",
-        "a rule that is in force from the start: owned, append or joint, then any of per-folder, numbered and shared, with commas; may be repeated",
-      ).argParser((rule, earlier: readonly string[] = []) => [...earlier, rule]),
+    .bytesOption(
+      "--rule <prefix=rule>",
+      "a rule that is in force from the start: owned, append or joint, then any of per-folder, numbered and shared, with commas; may be repeated",
+      (rule, earlier = []) => [...earlier, rule],
     )
     .option("--base64", "the prefixes of --rule are in base64")
     .option(
@@ -290,7 +283,7 @@ function foundCommand(io: Io): Command {
     .option("--signed-requests", "require clients to sign every request")
     .addOption(mirroredOption());
   return addSnapshotOptions(founding)
-    .addHelpText(...helpTail(FOUND_HELP))
+    .helpTail(FOUND_HELP)
     .action(async (files: string[], options: FoundOptions, command: Command) => {
       const { found } = await import("../party/found.ts");
       await found(io, globalsOf(command), files, options);
@@ -333,7 +326,7 @@ function partyChange(name: string, description: string, help: { notes: string; e
     .option("--dry-run", "show the steps, but do not sign them")
     .addOption(forceOption());
   const json = `{"applied":true,"steps":[{"type","title","fields"}]}; ${PROPOSED_JSON}`;
-  return withPropose(command).addHelpText(...helpTail({ ...help, json }));
+  return withPropose(command).helpTail({ ...help, json });
 }
 
 function withJoining(command: Command): Command {
@@ -358,14 +351,12 @@ function successorCommand(io: Io): Command {
     .argument("<name>", "the removed party", lowerCase)
     .argument("[successor]", "the party that will own its keys and leases", lowerCase)
     .option("--none", "delete the party's successor, so that its keys have no owner")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "No key is rewritten. A key counts towards the successor's quota once the successor writes it. To write them, its clients need the usual rights.",
-        json: `{"applied":true,"steps":[…]}; ${PROPOSED_JSON}`,
-        examples: ["kv party successor dave alice --propose"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "No key is rewritten. A key counts towards the successor's quota once the successor writes it. To write them, its clients need the usual rights.",
+      json: `{"applied":true,"steps":[…]}; ${PROPOSED_JSON}`,
+      examples: ["kv party successor dave alice --propose"],
+    })
     .action((party: string, successor: string | undefined, { none }: { readonly none?: true }, command: Command) => {
       if ((successor === undefined) === (none === undefined)) throw usageError("specify either a successor or --none");
       return submitJoint(io, command, { type: "successor", party, successor: successor ?? null });

@@ -1,8 +1,8 @@
 /** `kv proposal`: administrative changes that await approval, and the log of executed ones (protocol section 11). */
 
-import { Argument, Command, InvalidArgumentError } from "commander";
+import { Argument, InvalidArgumentError } from "commander";
 import { shellPath } from "../../protocol/config/shell-words.ts";
-import { helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
 import { integerIn } from "../input/numbers.ts";
 import { outputName, requireReplaceable, writeOutput } from "../input/piped-files.ts";
 import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
@@ -28,14 +28,12 @@ const AS_SHOW = "the same as kv proposal show";
 export function proposalCommand(io: Io): Command {
   return new Command("proposal")
     .description("review, approve and finish proposed changes")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Every administrator command accepts --propose. The replicas then store the proposal, along with any others, until enough\n" +
-          "administrators have approved it, each from their own machine. The last approval applies the change.",
-        examples: ["kv client limit 50000 --propose", "kv proposal list", "kv proposal approve 7f3a"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Every administrator command accepts --propose. The replicas then store the proposal, along with any others, until enough\n" +
+        "administrators have approved it, each from their own machine. The last approval applies the change.",
+      examples: ["kv client limit 50000 --propose", "kv proposal list", "kv proposal approve 7f3a"],
+    })
     .addCommand(listCommand(io))
     .addCommand(showCommand(io))
     .addCommand(approveCommand(io))
@@ -60,12 +58,10 @@ function listCommand(io: Io): Command {
     .option(...READER_KEY_OPTION)
     .option("--all", "also list finished proposals that have not expired yet")
     .option(...VALUES_OPTION)
-    .addHelpText(
-      ...helpTail({
-        json: `{"proposals":[…]}; each item is ${AS_SHOW}`,
-        examples: ["kv proposal list", "kv proposal list -o json"],
-      }),
-    )
+    .helpTail({
+      json: `{"proposals":[…]}; each item is ${AS_SHOW}`,
+      examples: ["kv proposal list", "kv proposal list -o json"],
+    })
     .action(async (options: ProposeOptions & { readonly all?: true }, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const { listText } = await import("../proposal/text.ts");
@@ -82,16 +78,14 @@ function showCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...READER_KEY_OPTION)
     .option(...VALUES_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Everything except names and old values comes from the signed bytes. The note is the proposer's own text and is not verified.\n" +
-          "A joint write shows the keys that it adds (+), changes (~) and removes (-). Unchanged lines of a value are left out only if a\n" +
-          "signed comparison pins the old value; the JSON has whole values. Values appear only on a terminal, or with --values.",
-        json: PROPOSAL_JSON,
-        examples: ["kv proposal show 7f3a"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Everything except names and old values comes from the signed bytes. The note is the proposer's own text and is not verified.\n" +
+        "A joint write shows the keys that it adds (+), changes (~) and removes (-). Unchanged lines of a value are left out only if a\n" +
+        "signed comparison pins the old value; the JSON has whole values. Values appear only on a terminal, or with --values.",
+      json: PROPOSAL_JSON,
+      examples: ["kv proposal show 7f3a"],
+    })
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const { printState, reviewText } = await import("../proposal/text.ts");
@@ -111,15 +105,13 @@ function approveCommand(io: Io): Command {
     .addOption(forceOption())
     .addOption(withoutOption())
     .option(...VALUES_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "An approval cannot be withdrawn. Before you approve new keys, confirm them with their owner over a channel that the proposer\n" +
-          "does not control. If a replica is joining, the last approval waits until that replica has fetched the state.",
-        json: AS_SHOW,
-        examples: ["kv proposal approve 7f3a"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "An approval cannot be withdrawn. Before you approve new keys, confirm them with their owner over a channel that the proposer\n" +
+        "does not control. If a replica is joining, the last approval waits until that replica has fetched the state.",
+      json: AS_SHOW,
+      examples: ["kv proposal approve 7f3a"],
+    })
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const { approveProposal } = await import("../proposal/voting.ts");
       await approveProposal({ ...invocationOf(io, command), options }, id);
@@ -132,15 +124,13 @@ function rejectCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...ADMIN_KEY_OPTION)
     .option(...VALUES_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "A rejection is advisory: enough other administrators can still approve the change. You can approve a proposal after rejecting\n" +
-          "it, but not reject it after approving it.",
-        json: AS_SHOW,
-        examples: ["kv proposal reject 7f3a"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "A rejection is advisory: enough other administrators can still approve the change. You can approve a proposal after rejecting\n" +
+        "it, but not reject it after approving it.",
+      json: AS_SHOW,
+      examples: ["kv proposal reject 7f3a"],
+    })
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const { linesText, stateLines, withheldLines } = await import("../proposal/text.ts");
@@ -165,15 +155,13 @@ function withdrawCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...VALUES_OPTION)
     .option(...ADMIN_KEY_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Use the key that made the proposal; for a client's, that is --identity. A withdrawal cannot be undone. It is advisory: the\n" +
-          "approvals stay valid, but approving or finishing the proposal then needs --force.",
-        json: AS_SHOW,
-        examples: ["kv proposal withdraw 7f3a"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Use the key that made the proposal; for a client's, that is --identity. A withdrawal cannot be undone. It is advisory: the\n" +
+        "approvals stay valid, but approving or finishing the proposal then needs --force.",
+      json: AS_SHOW,
+      examples: ["kv proposal withdraw 7f3a"],
+    })
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const { withdrawProposal } = await import("../proposal/voting.ts");
       await withdrawProposal({ ...invocationOf(io, command), options }, id);
@@ -188,14 +176,12 @@ function finishCommand(io: Io): Command {
     .option(...FORCE_STOP)
     .addOption(withoutOption())
     .option(...VALUES_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The last approval does this automatically. If it was interrupted, any party can resume. No step takes effect twice.",
-        json: AS_SHOW,
-        examples: ["kv proposal finish 7f3a"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The last approval does this automatically. If it was interrupted, any party can resume. No step takes effect twice.",
+      json: AS_SHOW,
+      examples: ["kv proposal finish 7f3a"],
+    })
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const { finishProposal } = await import("../proposal/voting.ts");
       await finishProposal({ ...invocationOf(io, command), options }, id);
@@ -208,17 +194,15 @@ function logCommand(io: Io): Command {
     .option(...READER_KEY_OPTION)
     .option("--limit <n>", "show only the newest n", integerIn({ min: 1, max: 1_000_000 }))
     .option(...VALUES_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The log contains every administrative change, whether or not it was\n" +
-          "proposed. It shows the current names. -o table prints one line per change.",
-        json:
-          '{"entries":[{"instance","time","executed":true,"refusal":null,"signers":[{"key","name"}],"number","notAfterMs",' +
-          '"type","title","fields":[{"label","value"}]}],"missing":null|"cut"|"before-level-6"}',
-        examples: ["kv proposal log", "kv proposal log --limit 20 -o table"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The log contains every administrative change, whether or not it was\n" +
+        "proposed. It shows the current names. -o table prints one line per change.",
+      json:
+        '{"entries":[{"instance","time","executed":true,"refusal":null,"signers":[{"key","name"}],"number","notAfterMs",' +
+        '"type","title","fields":[{"label","value"}]}],"missing":null|"cut"|"before-level-6"}',
+      examples: ["kv proposal log", "kv proposal log --limit 20 -o table"],
+    })
     .action(async (options: ProposeOptions & { readonly limit?: number }, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const { logOf, logText } = await import("../proposal/log.ts");
@@ -235,16 +219,14 @@ function exportCommand(io: Io): Command {
     .addArgument(idArgument())
     .argument("<file>", "output file; only you can read it, because a joint write contains values")
     .option(...READER_KEY_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The signing machine needs only this file, cluster.json and admin.key. It verifies the file against cluster.json. It shows only\n" +
-          "the names that it can verify: by charter.json next to cluster.json, and by FILE.names, which this command writes if keys were\n" +
-          "named after the founding.",
-        json: '{"file","id"}',
-        examples: ["kv proposal export 7f3a p.json"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The signing machine needs only this file, cluster.json and admin.key. It verifies the file against cluster.json. It shows only\n" +
+        "the names that it can verify: by charter.json next to cluster.json, and by FILE.names, which this command writes if keys were\n" +
+        "named after the founding.",
+      json: '{"file","id"}',
+      examples: ["kv proposal export 7f3a p.json"],
+    })
     .action(async (word: string, file: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const { exportWarnings, linesText, ownCommand } = await import("../proposal/text.ts");
@@ -277,15 +259,13 @@ function importCommand(io: Io): Command {
     .addOption(forceOption())
     .addOption(withoutOption())
     .option(...VALUES_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The command reviews the proposal with the cluster's state, which its signers could not see. If that shows a risk, it prints the\n" +
-          "review, and submits nothing without --force. Names in the file that differ from the cluster's are such a risk, and also need confirmation.",
-        json: AS_SHOW,
-        examples: ["kv proposal import p.json"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The command reviews the proposal with the cluster's state, which its signers could not see. If that shows a risk, it prints the\n" +
+        "review, and submits nothing without --force. Names in the file that differ from the cluster's are such a risk, and also need confirmation.",
+      json: AS_SHOW,
+      examples: ["kv proposal import p.json"],
+    })
     .action(async (path: string, options: ProposeOptions, command: Command) => {
       const { importProposal } = await import("../proposal/voting.ts");
       await importProposal({ ...invocationOf(io, command), options }, path);

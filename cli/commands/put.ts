@@ -1,14 +1,14 @@
 /** `kv put` and `kv cas`: two ways to write one key. */
 
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import { casResultOf, writtenOf } from "../../client/base/results.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { putResultOf } from "../../client/leases/expiring-writes.ts";
 import { withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
+import { Command } from "../input/command.ts";
 import { EXPIRY_NOTE, type ExpiryFlags, expiryOf, keepTtlOption, leaseOption, ttlOption } from "../input/expiry.ts";
-import { globalsOf, helpTail } from "../input/globals.ts";
-import { bytesArgument } from "../input/key-arguments.ts";
+import { globalsOf } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseExpectation, parseRevision } from "../input/numbers.ts";
 import { fileOption, readValue } from "../input/value-input.ts";
@@ -41,8 +41,8 @@ export function putConditions(options: PutOptions): { ifRevision?: bigint; ifAbs
 export function putCommand(io: Io): Command {
   return withJointOptions(new Command("put"))
     .description("write a value")
-    .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
-    .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
+    .bytesArgument("<key>", "key, 1 to 4096 bytes")
+    .bytesArgument("[value]", "value, up to 1.5 MiB")
     .addOption(fileOption())
     .option("--if-revision <revision>", "write only if the key is at this revision", parseRevision)
     .option("--if-absent", "write only if the key does not exist")
@@ -51,23 +51,21 @@ export function putCommand(io: Io): Command {
     .addOption(keepTtlOption())
     .addOption(receiptOption())
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\n${RECEIPT_NOTE}`,
-        json: '{"key","revision":"12","createRevision":"12","version":1}; keyBase64 for bytes that are not UTF-8',
-        examples: [
-          "kv put greeting hello",
-          "date | kv put now",
-          "kv put readme --file README.md --if-absent",
-          'kv put -- "$key" "$value"',
-          "kv put session/7 ada --ttl 3600",
-          "kv put session/7 grace --keep-ttl",
-          "kv put worker/7 ready --lease 00000000075bcd15",
-          "kv put greeting hello --receipt greeting.receipt",
-          "kv put config/fee 3 --propose",
-        ],
-      }),
-    )
+    .helpTail({
+      notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\n${RECEIPT_NOTE}`,
+      json: '{"key","revision":"12","createRevision":"12","version":1}; keyBase64 for bytes that are not UTF-8',
+      examples: [
+        "kv put greeting hello",
+        "date | kv put now",
+        "kv put readme --file README.md --if-absent",
+        'kv put -- "$key" "$value"',
+        "kv put session/7 ada --ttl 3600",
+        "kv put session/7 grace --keep-ttl",
+        "kv put worker/7 ready --lease 00000000075bcd15",
+        "kv put greeting hello --receipt greeting.receipt",
+        "kv put config/fee 3 --propose",
+      ],
+    })
     .action(async (key: string, value: string | undefined, options: PutOptions, command: Command) => {
       const globals = globalsOf(command);
       const settings = { ...putConditions(options), ...expiryOf(options) };
@@ -103,8 +101,8 @@ interface CasOptions extends ArgumentForm, ExpiryFlags {
 export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
   return new Command("cas")
     .description("compare and swap: write only if the key is at the expected revision")
-    .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
-    .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
+    .bytesArgument("<key>", "key, 1 to 4096 bytes")
+    .bytesArgument("[value]", "value, up to 1.5 MiB")
     .addOption(fileOption())
     .addOption(
       new Option("--expect <revision>", "expected revision of the key, or 0 or 'absent' if the key must not exist")
@@ -115,13 +113,11 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(ttlOption())
     .addOption(keepTtlOption())
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\nIf the key is at a different revision, the command prints that revision (0 for a missing key) and exits with code 4.`,
-        json: '{"key","swapped":true,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
-        examples: ["kv cas lock --expect absent held-by-me", "kv cas lock --expect 12 held-by-you -o json"],
-      }),
-    )
+    .helpTail({
+      notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\nIf the key is at a different revision, the command prints that revision (0 for a missing key) and exits with code 4.`,
+      json: '{"key","swapped":true,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
+      examples: ["kv cas lock --expect absent held-by-me", "kv cas lock --expect 12 held-by-you -o json"],
+    })
     .action(async (key: string, value: string | undefined, options: CasOptions, command: Command) => {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);

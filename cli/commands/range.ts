@@ -1,12 +1,12 @@
 /** `kv range`: prints the entries with a prefix or between two keys, reading them page by page. */
-import { Command } from "commander";
+
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { namedList } from "../cluster/writer-names.ts";
-import { globalsAndFormat, helpTail } from "../input/globals.ts";
-import { bytesOption } from "../input/key-arguments.ts";
+import { Command } from "../input/command.ts";
+import { globalsAndFormat } from "../input/globals.ts";
 import { base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
 import { boundsOf, type RangeBounds } from "../input/range-bounds.ts";
@@ -32,9 +32,9 @@ export interface RangeOptions extends RangeBounds, FromMirrors {
 export function rangeCommand(io: Io): Command {
   return addMirrorOptions(new Command("range"), ["consistency", "revision", "reverse", "owner"])
     .description("list keys and values, sorted bytewise by key")
-    .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix"))
-    .addOption(bytesOption("--from <key>", "start of the key range (inclusive)"))
-    .addOption(bytesOption("--to <key>", "end of the key range (exclusive)"))
+    .bytesOption("--prefix <prefix>", "only keys with this prefix")
+    .bytesOption("--from <key>", "start of the key range (inclusive)")
+    .bytesOption("--to <key>", "end of the key range (exclusive)")
     .addOption(limitOption("entries"))
     .option("--reverse", "list in descending key order")
     .option("--keys-only", "omit the values")
@@ -43,27 +43,25 @@ export function rangeCommand(io: Io): Command {
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addOption(revisionOption())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. If a very old cluster has no\n" +
-          "history yet, the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
-          "tab. It escapes control characters and doubles backslashes, also in a file or pipe, so scripts should read -o json.\n" +
-          "--stamps adds the time and writer after the key, and --owner the owner.\n" +
-          `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
-        json:
-          'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
-        examples: [
-          "kv range --prefix user/",
-          "kv range --from a --to b --limit 10 -o table",
-          "kv range --prefix user/ --from user/m",
-          "kv range --keys-only",
-          "kv range --prefix user/ --revision 12",
-          "kv range --prefix pub/ --mirror http://127.0.0.1:7300",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. If a very old cluster has no\n" +
+        "history yet, the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
+        "tab. It escapes control characters and doubles backslashes, also in a file or pipe, so scripts should read -o json.\n" +
+        "--stamps adds the time and writer after the key, and --owner the owner.\n" +
+        `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
+      json:
+        'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
+        `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
+      examples: [
+        "kv range --prefix user/",
+        "kv range --from a --to b --limit 10 -o table",
+        "kv range --prefix user/ --from user/m",
+        "kv range --keys-only",
+        "kv range --prefix user/ --revision 12",
+        "kv range --prefix pub/ --mirror http://127.0.0.1:7300",
+      ],
+    })
     .action(async (options: RangeOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       const range = boundsOf(options);

@@ -1,9 +1,10 @@
 /** `kv receipt`, and the option `--receipt` of writes. The implementation is loaded on demand. */
-import { Command, InvalidArgumentError, Option } from "commander";
+
+import { InvalidArgumentError, Option } from "commander";
 import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
 import { withKv } from "../cluster/session.ts";
-import { type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
-import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
+import { Command } from "../input/command.ts";
+import { type Globals, globalsAndFormat } from "../input/globals.ts";
 import { base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
@@ -22,32 +23,30 @@ interface ReceiptCommandOptions extends RangeBounds {
 export function receiptCommand(io: Io): Command {
   return new Command("receipt")
     .description("get a quorum-signed proof of keys or changes that anyone can verify")
-    .addArgument(bytesArgument("[key]", "a single key; if it does not exist, the receipt proves its absence"))
-    .addOption(bytesOption("--prefix <prefix>", "all keys with this prefix"))
-    .addOption(bytesOption("--from <key>", "start of the key range (inclusive)"))
-    .addOption(bytesOption("--to <key>", "end of the key range (exclusive)"))
+    .bytesArgument("[key]", "a single key; if it does not exist, the receipt proves its absence")
+    .bytesOption("--prefix <prefix>", "all keys with this prefix")
+    .bytesOption("--from <key>", "start of the key range (inclusive)")
+    .bytesOption("--to <key>", "end of the key range (exclusive)")
     .addOption(new Option("--all", "every key, with its value").conflicts(["prefix", "from", "to"]))
     .option("--revision <revision>", "prove the keys as they were at this revision", parseRevision)
     .option("--changes-after <revision>", "prove the changes after this revision instead of the keys", parseAfter)
     .option("--file <file>", "write the receipt to this file instead of stdout")
     .addOption(base64Option())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "kv verify checks a receipt offline. A receipt reveals its values to anyone who gets it, and covers at most 1,000 keys or\n" +
-          "changes. For the changes of a transaction at revision 12, pass --changes-after 11 --revision 12. An old revision can be signed\n" +
-          "only while it is in the history, so request the receipt with the write: put, delete and txn accept --receipt FILE. If a\n" +
-          "replica signs a false receipt, the evidence is written to FILE.evidence, or to receipt.evidence.\n" +
-          "An earlier receipt in FILE is kept as FILE.1, FILE.2 and so on.",
-        json: '{"receipt":"quorate/receipt/1\\n…","file":null,"revision":"12","timeMs":1798263974724,"view":0,"signers":[0,1,2],"evidence":null}',
-        examples: [
-          "kv receipt greeting > greeting.receipt",
-          "kv receipt --prefix user/ --file users.receipt",
-          "kv receipt greeting --revision 12 -o json",
-          "kv receipt greeting --changes-after 12",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "kv verify checks a receipt offline. A receipt reveals its values to anyone who gets it, and covers at most 1,000 keys or\n" +
+        "changes. For the changes of a transaction at revision 12, pass --changes-after 11 --revision 12. An old revision can be signed\n" +
+        "only while it is in the history, so request the receipt with the write: put, delete and txn accept --receipt FILE. If a\n" +
+        "replica signs a false receipt, the evidence is written to FILE.evidence, or to receipt.evidence.\n" +
+        "An earlier receipt in FILE is kept as FILE.1, FILE.2 and so on.",
+      json: '{"receipt":"quorate/receipt/1\\n…","file":null,"revision":"12","timeMs":1798263974724,"view":0,"signers":[0,1,2],"evidence":null}',
+      examples: [
+        "kv receipt greeting > greeting.receipt",
+        "kv receipt --prefix user/ --file users.receipt",
+        "kv receipt greeting --revision 12 -o json",
+        "kv receipt greeting --changes-after 12",
+      ],
+    })
     .action(async (key: string | undefined, options: ReceiptCommandOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json", "raw"]);
       const { revision, changesAfter } = options;

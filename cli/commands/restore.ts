@@ -3,16 +3,16 @@
  * preview.
  */
 
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import type { JointChange } from "../../admin/route/joint-steps.ts";
 import type { Source } from "../../apps/restore/index.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { CONFIG_FORMATS, formatOfFile, PLAIN_KEYS_OPTION } from "../import/config-formats.ts";
 import { withLoadingCommands } from "../import/other-cluster.ts";
+import { Command } from "../input/command.ts";
 import { parseTtl } from "../input/durations.ts";
-import { globalsAndFormat, helpTail } from "../input/globals.ts";
-import { bytesOption } from "../input/key-arguments.ts";
+import { globalsAndFormat } from "../input/globals.ts";
 import { argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
@@ -58,7 +58,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
       "[file]",
       "a configuration, an export, a snapshot of this cluster, or another file that kv import reads; - for stdin",
     )
-    .addOption(bytesOption("--prefix <prefix>", "the keys to restore (required)"))
+    .bytesOption("--prefix <prefix>", "the keys to restore (required)")
     .option("--revision <revision>", "restore from this revision instead of a file", parseRevision)
     .addOption(
       new Option(
@@ -97,7 +97,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
     .option("--yes", "do not ask for confirmation")
     .addOption(base64Option());
   return withJointOptions(restoring, { compares: false })
-    .addHelpText(...helpTail(HELP))
+    .helpTail(HELP)
     .action((file: string | undefined, given: RestoreOptions, command: Command) =>
       restorePrefix(io, end, file, given, command),
     );

@@ -1,7 +1,7 @@
 /** `kv retention`: shows how much history the cluster keeps, and lets administrators change it. */
 
 import { isDeepStrictEqual } from "node:util";
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import type { ProposedChange } from "../../admin/route/steps.ts";
 import type { HistoryLimits } from "../../client/base/kv-types.ts";
 import { historyText } from "../../client/base/text.ts";
@@ -9,8 +9,9 @@ import { type ClusterChoice, knownView, newestFile } from "../../client/files/kn
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { withKv } from "../cluster/session.ts";
+import { Command } from "../input/command.ts";
 import { wholeSecondsIn } from "../input/durations.ts";
-import { DEFAULT_TIMEOUT_MS, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { DEFAULT_TIMEOUT_MS, type Globals, globalsAndFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
@@ -25,12 +26,10 @@ const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "KEY_FILE_INVALI
 export function retentionCommand(io: Io): Command {
   return new Command("retention")
     .description("show or set how much history the cluster retains")
-    .addHelpText(
-      ...helpTail({
-        notes: "The history records every change to every key. kv history, kv watch and --revision read it.",
-        examples: ["kv retention show", "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296"],
-      }),
-    )
+    .helpTail({
+      notes: "The history records every change to every key. kv history, kv watch and --revision read it.",
+      examples: ["kv retention show", "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296"],
+    })
     .addCommand(showCommand(io))
     .addCommand(setCommand(io));
 }
@@ -38,13 +37,11 @@ export function retentionCommand(io: Io): Command {
 function showCommand(io: Io): Command {
   return new Command("show")
     .description("show which revisions are readable, and the retention limits")
-    .addHelpText(
-      ...helpTail({
-        notes: "kv status shows how many changes the history currently holds, and their size.",
-        json: '{"oldest":"12","revision":"40","seconds":3600,"changes":1000000,"bytes":1073741824}',
-        examples: ["kv retention show", "kv retention show -o json"],
-      }),
-    )
+    .helpTail({
+      notes: "kv status shows how many changes the history currently holds, and their size.",
+      json: '{"oldest":"12","revision":"40","seconds":3600,"changes":1000000,"bytes":1073741824}',
+      examples: ["kv retention show", "kv retention show -o json"],
+    })
     .action(async (_options: object, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { oldest, revision, ...limits } = await withKv(globals, io, (kv) => kv.historyState());
@@ -68,19 +65,17 @@ function setCommand(io: Io): Command {
     .option("--seconds <duration>", `maximum age of a change, such as 7d; at least ${age.min}`, wholeSecondsIn(age))
     .addOption(limitOption("changes", "maximum number of changes"))
     .addOption(limitOption("bytes", "maximum total size of all changes"))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Limits that you omit are unchanged. The cluster deletes its oldest changes as soon as the history exceeds a limit, so lowering\n" +
-          "a limit can permanently delete history. The newest value of each key is always kept. A change takes about 30 bytes of memory\n" +
-          "on each replica, and disk space for its key and value.",
-        json: `{"seconds":86400,"changes":5000000,"bytes":4294967296}; ${PROPOSED_JSON}`,
-        examples: [
-          "kv retention set --seconds 1d",
-          "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Limits that you omit are unchanged. The cluster deletes its oldest changes as soon as the history exceeds a limit, so lowering\n" +
+        "a limit can permanently delete history. The newest value of each key is always kept. A change takes about 30 bytes of memory\n" +
+        "on each replica, and disk space for its key and value.",
+      json: `{"seconds":86400,"changes":5000000,"bytes":4294967296}; ${PROPOSED_JSON}`,
+      examples: [
+        "kv retention set --seconds 1d",
+        "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296",
+      ],
+    })
     .action(async (options: SetOptions, command: Command) => {
       const { adminKey, seconds, changes, bytes } = options;
       const named = Object.fromEntries(

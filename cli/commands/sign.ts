@@ -1,6 +1,5 @@
 /** `kv sign`: adds an administrator's signature to an exported proposal, or to a file of `--sign-only`. */
 
-import { Command } from "commander";
 import { requireAdministrators } from "../../admin/members/statements.ts";
 import { signWith } from "../../admin/signers/signer.ts";
 import { timeText } from "../../client/base/text.ts";
@@ -17,7 +16,7 @@ import {
 } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
-import { helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
 import { isPipe } from "../input/piped-files.ts";
 import { invocationOf, type Command as Signing } from "../proposal/connection.ts";
 import {
@@ -48,18 +47,16 @@ export function signCommand(io: Io): Command {
     .option(...VALUES_OPTION)
     .addOption(forceOption())
     .addOption(withoutOption())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The command shows what would change, and adds your signature to the file, which contains no private keys. For an exported proposal,\n" +
-          "it works offline and needs only cluster.json and admin.key; submit the approval with kv proposal import. A --sign-only file is\n" +
-          "passed from one administrator to the next, and the last signature applies the change.",
-        json:
-          '{"done":true}, plus "file" for an address list; {"file","signatures":1,"needed":2} if more signatures are needed. A ' +
-          'proposal always gives the second form, plus "id"',
-        examples: ["kv sign p.json", "kv sign change.json --admin-key bob-admin.key"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The command shows what would change, and adds your signature to the file, which contains no private keys. For an exported proposal,\n" +
+        "it works offline and needs only cluster.json and admin.key; submit the approval with kv proposal import. A --sign-only file is\n" +
+        "passed from one administrator to the next, and the last signature applies the change.",
+      json:
+        '{"done":true}, plus "file" for an address list; {"file","signatures":1,"needed":2} if more signatures are needed. A ' +
+        'proposal always gives the second form, plus "id"',
+      examples: ["kv sign p.json", "kv sign change.json --admin-key bob-admin.key"],
+    })
     .action(async (given: string, options: ProposeOptions, command: Command) => {
       const signing = { ...invocationOf(io, command), options };
       const { signedFileBytes, signProposalFile } = await import("../proposal/file.ts");

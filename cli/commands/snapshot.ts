@@ -2,16 +2,17 @@
  * `kv snapshot save|verify|salvage|dump`: one file with the state of a cluster and its proof
  * (docs/internals/snapshot-format.md).
  */
-import { Command, Option } from "commander";
+
+import { Option } from "commander";
 import type { Saved, SavePhase } from "../../apps/backup/index.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
+import { Command } from "../input/command.ts";
 import {
   chooseCluster,
   chooseIdentity,
   globalsAndFormat,
   globalsOf,
-  helpTail,
   namedCluster,
   requireFormat,
 } from "../input/globals.ts";
@@ -33,11 +34,9 @@ const JSON_NOTES =
 export function snapshotCommand(io: Io): Command {
   return new Command("snapshot")
     .description("save, verify, salvage and dump snapshots of the cluster's state")
-    .addHelpText(
-      ...helpTail({
-        examples: ["kv snapshot save backup.qsnap", "kv snapshot verify backup.qsnap --cluster cluster.json"],
-      }),
-    )
+    .helpTail({
+      examples: ["kv snapshot save backup.qsnap", "kv snapshot verify backup.qsnap --cluster cluster.json"],
+    })
     .addCommand(saveCommand(io))
     .addCommand(verifyCommand(io))
     .addCommand(salvageCommand(io))
@@ -49,22 +48,20 @@ function saveCommand(io: Io): Command {
     .description("save a snapshot of the running cluster, without interrupting it")
     .argument("<file>", "file to write (it replaces only this cluster's snapshot), a pipe or a device, or - for stdout")
     .option("--stale", "accept a snapshot that may lack acknowledged writes; this is faster, and needs no quorum")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
-          "acknowledged before the command started. If no quorum of replicas confirms that, or their states differ, the exit code is 3:\n" +
-          "FILE stays as it is, and the snapshot is kept as FILE.INSTANCE-ROOT.unconfirmed. A pipe then gets nothing. The command needs\n" +
-          "a client key that can read every key. --timeout limits how long it waits for checkpoints. The default is 2m without a working\n" +
-          "quorum, and with one 10m plus 3s for each MB of the state.",
-        json: `${JSON_FORM}; standing is unconfirmed if no quorum has confirmed the state; file is where it was written`,
-        examples: [
-          "kv snapshot save backup.qsnap",
-          "kv snapshot save backup.qsnap -o json --timeout 10m",
-          "kv snapshot save - | ssh backup 'cat > backup.qsnap'",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
+        "acknowledged before the command started. If no quorum of replicas confirms that, or their states differ, the exit code is 3:\n" +
+        "FILE stays as it is, and the snapshot is kept as FILE.INSTANCE-ROOT.unconfirmed. A pipe then gets nothing. The command needs\n" +
+        "a client key that can read every key. --timeout limits how long it waits for checkpoints. The default is 2m without a working\n" +
+        "quorum, and with one 10m plus 3s for each MB of the state.",
+      json: `${JSON_FORM}; standing is unconfirmed if no quorum has confirmed the state; file is where it was written`,
+      examples: [
+        "kv snapshot save backup.qsnap",
+        "kv snapshot save backup.qsnap -o json --timeout 10m",
+        "kv snapshot save - | ssh backup 'cat > backup.qsnap'",
+      ],
+    })
     .action(async (path: string, options: { stale?: true }, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const destination = destinationAt(path, io);
@@ -123,21 +120,19 @@ function verifyCommand(io: Io): Command {
       new Option("--current", "reject such a snapshot; this is the default").conflicts(["formerView", "anyCluster"]),
     )
     .addOption(anyClusterOption("snapshot"))
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The command recomputes the whole state and checks the signatures of f+1 replicas. The exit code is 2 if the file is invalid,\n" +
-          "and 4 if it is unproven (signed by only one replica) or relies on replaced keys. The snapshot must belong to the cluster in\n" +
-          "--cluster (or $KV_CLUSTER), and match the views in CLUSTER.views, which kv view fetch updates. With --any-cluster, compare\n" +
-          "the fingerprint that the command prints. It needs free space next to the file, or in $TMPDIR.",
-        json: `${JSON_FORM}, and "valid", which is true if the exit code is 0; ${JSON_NOTES}`,
-        examples: [
-          "kv snapshot verify backup.qsnap --cluster cluster.json",
-          "kv snapshot verify backup.qsnap --cluster cluster.json --former-view",
-          "kv snapshot verify backup.qsnap --any-cluster -o json",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The command recomputes the whole state and checks the signatures of f+1 replicas. The exit code is 2 if the file is invalid,\n" +
+        "and 4 if it is unproven (signed by only one replica) or relies on replaced keys. The snapshot must belong to the cluster in\n" +
+        "--cluster (or $KV_CLUSTER), and match the views in CLUSTER.views, which kv view fetch updates. With --any-cluster, compare\n" +
+        "the fingerprint that the command prints. It needs free space next to the file, or in $TMPDIR.",
+      json: `${JSON_FORM}, and "valid", which is true if the exit code is 0; ${JSON_NOTES}`,
+      examples: [
+        "kv snapshot verify backup.qsnap --cluster cluster.json",
+        "kv snapshot verify backup.qsnap --cluster cluster.json --former-view",
+        "kv snapshot verify backup.qsnap --any-cluster -o json",
+      ],
+    })
     .action(async (path: string, options: { formerView?: true; anyCluster?: true }, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { knownViews, withVerified } = await import("../snapshot/verified.ts");
@@ -167,22 +162,20 @@ function salvageCommand(io: Io): Command {
       "--base <file>",
       "earlier snapshot to extend with the replica's certified log; the result is proven, and no key is needed",
     )
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "Without --base the file is unproven: the others must trust this replica for every value and grant. If the log does not reach\n" +
-          "back to the base, or the view has changed since, --base fails with exit code 4. No file proves that the newest writes are in it.\n" +
-          "The command needs free space next to the file, up to three times the size of the data directory. If the execution of a\n" +
-          "batch throws, the file ends before that batch, and the command says so.",
-        json:
-          'the fields of kv snapshot verify, and {"replica":3,"base":1100,"leftOut":1,"remarks":[]}; base is the last instance of ' +
-          "the base, or null if none was used; leftOut is the number of log instances that are not in the file",
-        examples: [
-          "kv snapshot salvage replica-3/node.yaml proven.qsnap --base backup.qsnap",
-          "kv snapshot salvage replica-3/node.yaml unproven.qsnap",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "Without --base the file is unproven: the others must trust this replica for every value and grant. If the log does not reach\n" +
+        "back to the base, or the view has changed since, --base fails with exit code 4. No file proves that the newest writes are in it.\n" +
+        "The command needs free space next to the file, up to three times the size of the data directory. If the execution of a\n" +
+        "batch throws, the file ends before that batch, and the command says so.",
+      json:
+        'the fields of kv snapshot verify, and {"replica":3,"base":1100,"leftOut":1,"remarks":[]}; base is the last instance of ' +
+        "the base, or null if none was used; leftOut is the number of log instances that are not in the file",
+      examples: [
+        "kv snapshot salvage replica-3/node.yaml proven.qsnap --base backup.qsnap",
+        "kv snapshot salvage replica-3/node.yaml unproven.qsnap",
+      ],
+    })
     .action(async (nodeFile: string, path: string, options: { base?: string }, command: Command) => {
       const format = requireFormat(globalsOf(command), ["simple", "json"]);
       const { salvageReplica } = await import("../snapshot/salvage-command.ts");
@@ -195,21 +188,19 @@ function dumpCommand(io: Io): Command {
     .description("print the settings, grants, names and keys in a snapshot file as JSON lines")
     .argument("<file>", "file that kv snapshot save or salvage wrote, a pipe, or - for stdin")
     .option("--any-cluster", "ignore --cluster and $KV_CLUSTER, and trust the cluster file in the snapshot")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The command verifies the file first, as kv snapshot verify does, and warns if it is unproven or not current. The same content\n" +
-          "always produces the same lines in the same order, so a diff of two dumps shows what has changed. The time and instance are\n" +
-          "printed to stderr.",
-        json:
-          'the same lines, in this order: {"type":"setting","name","value"}, {"type":"member","id","host","signKey"}, ' +
-          '{"type":"administrator","signKey"}, {"type":"client","id","state":"granted","keys","read","write","expires"} (state ' +
-          '"founding" or "revoked": only the id), {"type":"name","of","name"}, {"type":"key","key","value","createRevision",' +
-          '"modRevision","version","lease","timeMs","writer"}, with keyBase64 and valueBase64 for bytes that are not UTF-8. ' +
-          'The first and the last line are {"type":"mark","version"}, with the marks of kv export',
-        examples: ["kv snapshot dump backup.qsnap --cluster cluster.json > backup.jsonl"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The command verifies the file first, as kv snapshot verify does, and warns if it is unproven or not current. The same content\n" +
+        "always produces the same lines in the same order, so a diff of two dumps shows what has changed. The time and instance are\n" +
+        "printed to stderr.",
+      json:
+        'the same lines, in this order: {"type":"setting","name","value"}, {"type":"member","id","host","signKey"}, ' +
+        '{"type":"administrator","signKey"}, {"type":"client","id","state":"granted","keys","read","write","expires"} (state ' +
+        '"founding" or "revoked": only the id), {"type":"name","of","name"}, {"type":"key","key","value","createRevision",' +
+        '"modRevision","version","lease","timeMs","writer"}, with keyBase64 and valueBase64 for bytes that are not UTF-8. ' +
+        'The first and the last line are {"type":"mark","version"}, with the marks of kv export',
+      examples: ["kv snapshot dump backup.qsnap --cluster cluster.json > backup.jsonl"],
+    })
     .action(async (path: string, options: { anyCluster?: true }, command: Command) => {
       const { globals } = globalsAndFormat(command, ["simple", "json"]);
       const { knownViews, withVerified } = await import("../snapshot/verified.ts");

@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import { judge } from "../../admin/members/judge.ts";
 import type { Asker } from "../../admin/members/network.ts";
 import { explainStop, missingQuorum } from "../../admin/members/serving.ts";
@@ -17,8 +17,9 @@ import { credibleExecuted, listAbsences, listFaults } from "../cluster/health.ts
 import type { Probed } from "../cluster/probe-answers.ts";
 import { networkOf } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
+import { Command } from "../input/command.ts";
 import { millisecondsIn, parseDurationMs, WAIT_MAX } from "../input/durations.ts";
-import { chooseCluster, clusterPathOf, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { chooseCluster, clusterPathOf, type Globals, globalsAndFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, reading } from "../proposal/connection.ts";
 import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
@@ -145,7 +146,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       "with --watch: exit after this many reports",
       integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     )
-    .addHelpText(...helpTail(HELP))
+    .helpTail(HELP)
     .action(async (options: StatusOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       if (!options.watch) refuseWatchOptions(options);

@@ -1,5 +1,5 @@
 /** `kv txn`: reads a transaction from stdin, as text or as JSON, and executes it. */
-import { Command } from "commander";
+
 import { refusal } from "../../client/base/results.ts";
 import type { NestedTxn, Operation } from "../../client/commands/txn-types.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -7,7 +7,8 @@ import { exactFileText, NOT_TEXT } from "../../protocol/config/file-text.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
-import { globalsAndFormat, helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
+import { globalsAndFormat } from "../input/globals.ts";
 import { LINE_BYTES_MAX, LineError } from "../input/jsonl.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
@@ -66,7 +67,7 @@ export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("txn"))
     .description("execute a transaction read from standard input")
     .addOption(receiptOption())
-    .addHelpText(...helpTail(HELP))
+    .helpTail(HELP)
     .action(async (options: ReceiptOption & JointOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
       if (io.stdin.isTTY) writeErr(io, "kv: reading the transaction from the terminal; end it with Ctrl-D\n");

@@ -1,11 +1,13 @@
 /**
  * `kv ui`: serves the console until Ctrl-C. It is served locally, because a page from a replica could not be trusted.
  */
+
 import { rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import { followViews } from "../cluster/follow.ts";
-import { chooseCluster, chooseIdentity, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
+import { chooseCluster, chooseIdentity, type Globals, globalsAndFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { newScratchFolder } from "../local/scratch-folder.ts";
 import { interruptible, whenAsked } from "../terminal/interrupt.ts";
@@ -25,18 +27,16 @@ export function uiCommand(io: Io): Command {
         .default(0, "any free port"),
     )
     .option("--no-open", "print the URL without opening a browser")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The page connects directly to the replicas with your client key and verifies their responses. It can also fetch receipts and\n" +
-          "check files, like kv verify. The URL contains a secret token, so do not share it.\n" +
-          "If the cluster runs under kv dev, the page can also stop replicas or make them lie.\n" +
-          "Viewing grants, proposals and the record of changes requires a client that can read every key, or --identity admin.key. An\n" +
-          "administrator key is never sent to the browser: the page gets the client.key next to the cluster file instead, if there is\n" +
-          "one. The console signs nothing.",
-        examples: ["kv ui", "kv ui --no-open --port 7999"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The page connects directly to the replicas with your client key and verifies their responses. It can also fetch receipts and\n" +
+        "check files, like kv verify. The URL contains a secret token, so do not share it.\n" +
+        "If the cluster runs under kv dev, the page can also stop replicas or make them lie.\n" +
+        "Viewing grants, proposals and the record of changes requires a client that can read every key, or --identity admin.key. An\n" +
+        "administrator key is never sent to the browser: the page gets the client.key next to the cluster file instead, if there is\n" +
+        "one. The console signs nothing.",
+      examples: ["kv ui", "kv ui --no-open --port 7999"],
+    })
     .action(async (options: UiOptions, command: Command) => {
       const { globals } = globalsAndFormat(command, ["simple"]);
       await serveConsole(io, globals, options);

@@ -1,6 +1,5 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
-import { Command } from "commander";
 import type { KeyName } from "../../admin/review/standard-steps.ts";
 import type { Draft } from "../../admin/route/draft.ts";
 import type { MembershipChange } from "../../admin/route/steps.ts";
@@ -18,8 +17,9 @@ import { administers, type ReplicaId, type View } from "../../protocol/ordering/
 import { askerFor } from "../cluster/asker.ts";
 import { followOnlyMember } from "../cluster/follow.ts";
 import { networkOf, withKv } from "../cluster/session.ts";
+import { Command } from "../input/command.ts";
 import { parseValidityMs } from "../input/durations.ts";
-import { chooseCluster, globalsAndFormat, globalsOf, helpTail } from "../input/globals.ts";
+import { chooseCluster, globalsAndFormat, globalsOf } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readJson, signKeyIn } from "../input/public-keys.ts";
@@ -48,15 +48,13 @@ import { planOutcome, viewJson, viewText } from "../view/text.ts";
 export function viewCommand(io: Io): Command {
   return new Command("view")
     .description("show or change the cluster membership and level")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "A view is the list of replicas and the number of them that must agree. Each change creates a new view: it adds, removes,\n" +
-          "replaces or moves one replica, or changes its keys, f or the administrators. Changes need an administrator key. Clients\n" +
-          "discover new views automatically.",
-        examples: ["kv view show", "kv view add replica-4/join.json", "kv view set-f 2 --dry-run"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "A view is the list of replicas and the number of them that must agree. Each change creates a new view: it adds, removes,\n" +
+        "replaces or moves one replica, or changes its keys, f or the administrators. Changes need an administrator key. Clients\n" +
+        "discover new views automatically.",
+      examples: ["kv view show", "kv view add replica-4/join.json", "kv view set-f 2 --dry-run"],
+    })
     .addCommand(showCommand(io))
     .addCommand(fetchCommand(io))
     .addCommand(addCommand(io))
@@ -78,18 +76,16 @@ function showCommand(io: Io): Command {
       "print only the members' keys, for other programs that verify receipts; works offline if you give a view number",
       integerIn({ min: 0, max: 0xffff_ffff }),
     )
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "This command needs the key of a client with rights, or an administrator key (--identity admin.key). Without a key, use kv view fetch.",
-        json:
-          '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1,"names":[]},' +
-          '"members":[{"id":0,"name","host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"levelNewest":3}]}; ' +
-          "levelNewest is the newest level that a member supports, or null if it does not report one; level is null if too few members respond; a name is null if there is none; " +
-          'with --verifier-keys: {"view":0,"quorum":3,"verifierKeys":[]}',
-        examples: ["kv view show", "kv view show -o json", "kv view show --verifier-keys"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "This command needs the key of a client with rights, or an administrator key (--identity admin.key). Without a key, use kv view fetch.",
+      json:
+        '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1,"names":[]},' +
+        '"members":[{"id":0,"name","host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"levelNewest":3}]}; ' +
+        "levelNewest is the newest level that a member supports, or null if it does not report one; level is null if too few members respond; a name is null if there is none; " +
+        'with --verifier-keys: {"view":0,"quorum":3,"verifierKeys":[]}',
+      examples: ["kv view show", "kv view show -o json", "kv view show --verifier-keys"],
+    })
     .action(async ({ verifierKeys }: { verifierKeys?: number | true }, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       const showKeys = async (view: View | number): Promise<void> => {
@@ -117,15 +113,13 @@ function showCommand(io: Io): Command {
 function fetchCommand(io: Io): Command {
   return new Command("fetch")
     .description("fetch and verify the later views, without a key, and save them next to the cluster file")
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "kv verify needs the later views to reject replaced keys. They are verified against the cluster file, and saved as\n" +
-          "CLUSTER.views. The exit code is 3 unless a quorum of the newest view reports that it knows no later one.",
-        json: '{"view":2,"previousView":0,"replicas":[0,2,3,4],"file":"cluster.json.views"}; file is null in view 0',
-        examples: ["kv view fetch --cluster cluster.json"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "kv verify needs the later views to reject replaced keys. They are verified against the cluster file, and saved as\n" +
+        "CLUSTER.views. The exit code is 3 unless a quorum of the newest view reports that it knows no later one.",
+      json: '{"view":2,"previousView":0,"replicas":[0,2,3,4],"file":"cluster.json.views"}; file is null in view 0',
+      examples: ["kv view fetch --cluster cluster.json"],
+    })
     .action(async (_: object, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);
       const { fetchAndSaveViews } = await import("../view/fetch.ts");
@@ -157,16 +151,14 @@ function proposable(name: string, description: string, examples: readonly string
       parseValidityMs,
     )
     .option(...SIGN_ONLY_OPTION)
-    .addHelpText(
-      ...helpTail({
-        notes: "If too few replicas would be running afterwards, the command needs --force.",
-        json:
-          '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +
-          '"after":{…}}, and "warnings":[{"code","text"}] if there are any; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}; ' +
-          "with --propose, the same as kv proposal show",
-        examples,
-      }),
-    );
+    .helpTail({
+      notes: "If too few replicas would be running afterwards, the command needs --force.",
+      json:
+        '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +
+        '"after":{…}}, and "warnings":[{"code","text"}] if there are any; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}; ' +
+        "with --propose, the same as kv proposal show",
+      examples,
+    });
   return withPropose(command).addOption(forceOption());
 }
 
@@ -351,20 +343,18 @@ function upgradeCommand(io: Io): Command {
     .option("--dry-run", "show what the change would do without applying it")
     .option("--yes", "do not ask for confirmation");
   return withPropose(command)
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "The level determines which commands all replicas can execute. First install the new release on every replica, then raise the\n" +
-          "level. Until then, a replica can be rolled back to the earlier release; afterwards it cannot. A replica that does not support\n" +
-          "the new level stops, and resumes when you start the new release on its data.\n" +
-          "If the upgrade would shorten the history, the command says how much, and needs --force.\n" +
-          "With --propose, each approver checks the releases again.",
-        json:
-          '{"change":"raise the level","applied":true,"before":{"level":1},"after":{"level":2}}; with --dry-run "applied":false; "warnings":[…] if there are any; ' +
-          PROPOSED_JSON,
-        examples: ["kv view upgrade --dry-run", "kv view upgrade --without 3", "kv view upgrade --propose"],
-      }),
-    )
+    .helpTail({
+      notes:
+        "The level determines which commands all replicas can execute. First install the new release on every replica, then raise the\n" +
+        "level. Until then, a replica can be rolled back to the earlier release; afterwards it cannot. A replica that does not support\n" +
+        "the new level stops, and resumes when you start the new release on its data.\n" +
+        "If the upgrade would shorten the history, the command says how much, and needs --force.\n" +
+        "With --propose, each approver checks the releases again.",
+      json:
+        '{"change":"raise the level","applied":true,"before":{"level":1},"after":{"level":2}}; with --dry-run "applied":false; "warnings":[…] if there are any; ' +
+        PROPOSED_JSON,
+      examples: ["kv view upgrade --dry-run", "kv view upgrade --without 3", "kv view upgrade --propose"],
+    })
     .action(async (options: UpgradeOptions) => {
       const invocation = invocationOf(io, command);
       const { level: before } = await previewing({ ...invocation, options }, ({ route }) =>

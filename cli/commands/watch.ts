@@ -5,15 +5,16 @@
  * - If a command fails, the watch ends, so that no change is skipped.
  * - The output of a command cannot control the terminal, because it may contain data from the store.
  */
-import { Command, Option } from "commander";
+
+import { Option } from "commander";
 import { onAbort } from "../../client/base/cancelling.ts";
 import type { Progress } from "../../client/commands/watch-types.ts";
 import { EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { namer } from "../cluster/writer-names.ts";
-import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
-import { bytesArgument, bytesOption } from "../input/key-arguments.ts";
+import { Command } from "../input/command.ts";
+import { type Globals, globalsOf, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
 import { integerIn, parseRevision } from "../input/numbers.ts";
 import { endTree, killTree, send } from "../running/process-tree.ts";
@@ -88,9 +89,9 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
   return new Command("watch")
     .description("print changes as they happen, or run a command for each")
     .usage("[options] [key] [-- COMMAND...]")
-    .addArgument(bytesArgument("[key]", "watch only this key (default: all keys)"))
+    .bytesArgument("[key]", "watch only this key (default: all keys)")
     .argument("[command...]", "after --: the command to run for each change")
-    .addOption(bytesOption("--prefix <prefix>", "watch all keys with this prefix"))
+    .bytesOption("--prefix <prefix>", "watch all keys with this prefix")
     .option(
       "--from-revision <revision>",
       "start with the changes at this revision (default: only new changes)",
@@ -105,7 +106,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
     )
     .addOption(stampsOption())
     .addOption(base64Option())
-    .addHelpText(...helpTail(HELP))
+    .helpTail(HELP)
     .action(async (_key: unknown, _words: unknown, options: WatchCommandOptions, command: Command) => {
       const globals = globalsOf(command);
       const { own, after: words } = wordsOf(command);

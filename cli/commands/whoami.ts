@@ -1,11 +1,11 @@
 /** `kv whoami`: what the cluster knows about this client. */
-import { Command } from "commander";
+
 import type { Whoami } from "../../client/kv/party-types.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { storedRule } from "../../protocol/governance/rule-forms.ts";
 import { ruleValue } from "../../protocol/governance/rules.ts";
 import { withKv } from "../cluster/session.ts";
-import { helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { formatBytes, prefixJson, timeText } from "../terminal/text.ts";
@@ -15,14 +15,12 @@ import { inheritedText, ruleJson } from "./rule.ts";
 export function whoamiCommand(io: Io): Command {
   return new Command("whoami")
     .description("show this client's name, party, rights and quota")
-    .addHelpText(
-      ...helpTail({
-        json:
-          '{"id","name","party","isMain","parent","read","write","expiresMs","usage","rules","hasPolicy","parties","clients"}; ' +
-          "prefixes, usage and rules have the same format as in kv rule list",
-        examples: ["kv whoami", "kv whoami --identity shop.key"],
-      }),
-    )
+    .helpTail({
+      json:
+        '{"id","name","party","isMain","parent","read","write","expiresMs","usage","rules","hasPolicy","parties","clients"}; ' +
+        "prefixes, usage and rules have the same format as in kv rule list",
+      examples: ["kv whoami", "kv whoami --identity shop.key"],
+    })
     .action(async (_options: object, command: Command) => {
       const { globals, format } = invocationOf(io, command);
       const me = await withKv(globals, io, (kv) => kv.whoami());

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { hasSecretKey } from "../../protocol/config/file-text.ts";
 import { usageError } from "../terminal/exit.ts";
-import { takesAnyBytes } from "./key-arguments.ts";
+import { takesAnyBytes } from "./command.ts";
 
 /** Also a mistyped option, such as `---ttl` or `"--ttl 60"`, which must not be stored. */
 const OPTION = /^-{1,3}[\p{L}?]/u;

@@ -21,8 +21,7 @@ import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { usageError } from "../terminal/exit.ts";
-import type { Io } from "../terminal/io.ts";
-import { FORMATS, type Format } from "../terminal/io.ts";
+import { FORMATS, type Format, type Io } from "../terminal/io.ts";
 import { parseDurationMs } from "./durations.ts";
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
@@ -207,14 +206,4 @@ function unreadableCluster(choice: { path: string; named: boolean }, cause: unkn
     ? "specify the cluster.json that kv init wrote"
     : "start a local cluster with: kv dev, or specify a cluster file with --cluster";
   return new QuorateError("CONFIG_MISSING", `cluster file ${choice.path} does not exist; ${todo}`, {}, cause);
-}
-
-/** The arguments of `addHelpText` for the text below the options. */
-export function helpTail(parts: { json?: string; notes?: string; examples: readonly string[] }): ["after", string] {
-  const blocks = [
-    parts.notes === undefined ? "" : `\n${parts.notes}\n`,
-    parts.json === undefined ? "" : `\nWith -o json (stable): ${parts.json}\n`,
-    `\nExamples:\n${parts.examples.map((example) => `  $ ${example}`).join("\n")}`,
-  ];
-  return ["after", blocks.join("")];
 }

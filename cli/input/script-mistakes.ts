@@ -9,8 +9,8 @@ import { isSecretAsPath, tildeFault } from "../../platform/path-mistakes.ts";
 import { hasSecretKey, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { variableFault } from "../../protocol/config/variable-text.ts";
 import { AS_DATA, type CommandExit, usageError } from "../terminal/exit.ts";
+import { takesAnyBytes } from "./command.ts";
 import { variableOf } from "./globals.ts";
-import { takesAnyBytes } from "./key-arguments.ts";
 
 /** Free text, prefixes, and lists that their commands check or trim. */
 const FREE_TEXT = ["--note", "--read", "--write", "--mirrored", "--from-etcd", "--keys"];

@@ -1,5 +1,7 @@
 /** The options with which `kv get` and `kv range` read from mirrors. */
-import { type Command, Option } from "commander";
+
+import { Option } from "commander";
+import type { Command } from "../input/command.ts";
 import { parseDurationMs } from "../input/durations.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";

@@ -1,6 +1,8 @@
 /** The options that turn a write command into a joint write. */
-import { type Command, Option } from "commander";
+
+import { Option } from "commander";
 import type { JointChange } from "../../admin/route/joint-steps.ts";
+import type { Command } from "../input/command.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";

@@ -1,8 +1,9 @@
 /** The options that turn an administrative command into a proposal. */
 
-import { Command, InvalidArgumentError, Option } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { Command } from "../input/command.ts";
 import { parseDurationMs, parseValidityMs } from "../input/durations.ts";
 import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";

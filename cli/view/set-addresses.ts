@@ -3,7 +3,7 @@
  * reconfiguration (protocol section 7, "Addresses without a quorum"). No replica needs to answer.
  */
 
-import { Command, Option } from "commander";
+import { Option } from "commander";
 import { nextNumber, requireAdministrators } from "../../admin/members/statements.ts";
 import { type AdministratorKey, signWith } from "../../admin/signers/signer.ts";
 import { type ClusterChoice, knownAddresses, viewStoreOf } from "../../client/files/known-cluster.ts";
@@ -27,7 +27,8 @@ import { type Address, isAddress, sameAddress } from "../../protocol/membership/
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
-import { chooseCluster, type Globals, globalsAndFormat, helpTail } from "../input/globals.ts";
+import { Command } from "../input/command.ts";
+import { chooseCluster, type Globals, globalsAndFormat } from "../input/globals.ts";
 import { plainHost } from "../input/hosts.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -57,20 +58,18 @@ export function setAddressesCommand(io: Io): Command {
     .option(...SIGN_ONLY_OPTION)
     .addOption(new Option("--propose", "refused with the reason").hideHelp())
     .addOption(new Option("--yes", "ignored; this command never asks for confirmation").hideHelp())
-    .addHelpText(
-      ...helpTail({
-        notes:
-          "If a quorum is still reachable, use kv view set-address instead. This command writes the list next to the cluster file\n" +
-          "(cluster.json.addresses). Copy it next to the cluster file of every replica and every client, then start the replicas. All of\n" +
-          "them then use the new addresses. When a quorum is reachable again, record each address with kv view set-address.\n" +
-          "There is no --propose, because a proposal needs a quorum. Several administrators use --sign-only and kv sign.",
-        json: '{"file","view":0,"number","addresses":[{"id":0,"host","clientPort","peerPort","adminPort"}]}; with --dry-run "file":null',
-        examples: [
-          "kv view set-addresses 0=10.1.0.1 1=10.1.0.2 2=10.1.0.3 3=10.1.0.4",
-          "kv view set-addresses 3=10.1.0.4,8000,8001,8002 --dry-run",
-        ],
-      }),
-    )
+    .helpTail({
+      notes:
+        "If a quorum is still reachable, use kv view set-address instead. This command writes the list next to the cluster file\n" +
+        "(cluster.json.addresses). Copy it next to the cluster file of every replica and every client, then start the replicas. All of\n" +
+        "them then use the new addresses. When a quorum is reachable again, record each address with kv view set-address.\n" +
+        "There is no --propose, because a proposal needs a quorum. Several administrators use --sign-only and kv sign.",
+      json: '{"file","view":0,"number","addresses":[{"id":0,"host","clientPort","peerPort","adminPort"}]}; with --dry-run "file":null',
+      examples: [
+        "kv view set-addresses 0=10.1.0.1 1=10.1.0.2 2=10.1.0.3 3=10.1.0.4",
+        "kv view set-addresses 3=10.1.0.4,8000,8001,8002 --dry-run",
+      ],
+    })
     .action(async (places: readonly string[], options: Options, command: Command) => {
       if (options.propose) throw usageError(NO_PROPOSAL);
       const { globals, format } = globalsAndFormat(command, ["simple", "json"]);

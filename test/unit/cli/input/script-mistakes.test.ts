@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { expect, test } from "vitest";
-import { takesAnyBytes } from "../../../../cli/input/key-arguments.ts";
+import { takesAnyBytes } from "../../../../cli/input/command.ts";
 import { refuseScriptMistakes } from "../../../../cli/input/script-mistakes.ts";
 import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram } from "../../../../cli/program.ts";

@@ -1,0 +1,47 @@
+/**
+ * What the commands of `kv` add to Commander's. Arguments that are keys or values are marked, because they may be any
+ * text. Arguments that have lost bytes are refused.
+ */
+import { Argument, Option, Command as Parser } from "commander";
+import { usageError } from "../terminal/exit.ts";
+
+const takesBytes = new WeakSet<Argument | Option>();
+
+export function takesAnyBytes(what: Argument | Option): boolean {
+  return takesBytes.has(what);
+}
+
+/** A command of `kv`. */
+export class Command extends Parser {
+  bytesArgument(name: string, description: string): this {
+    const argument = new Argument(name, description);
+    takesBytes.add(argument);
+    return this.addArgument(argument);
+  }
+
+  bytesOption(flags: string, description: string, parse?: (text: string, earlier?: string[]) => string[]): this {
+    const option = new Option(flags, description);
+    takesBytes.add(option);
+    return this.addOption(parse ? option.argParser(parse) : option);
+  }
+
+  /** The end of the command's help: notes, the form of its JSON output, and examples. */
+  helpTail(parts: { json?: string; notes?: string; examples: readonly string[] }): this {
+    const blocks = [
+      parts.notes === undefined ? "" : `\n${parts.notes}\n`,
+      parts.json === undefined ? "" : `\nWith -o json (stable): ${parts.json}\n`,
+      `\nExamples:\n${parts.examples.map((example) => `  $ ${example}`).join("\n")}`,
+    ];
+    return this.addHelpText("after", blocks.join(""));
+  }
+}
+
+/** Node.js replaces each byte that is not UTF-8 by U+FFFD, so two keys could become one. @throws CommandExit (usage) */
+export function refuseLostBytes(command: Parser, argv: readonly string[]): void {
+  const at = argv.findIndex((text) => /[\ufffd\p{Surrogate}]/u.test(text));
+  if (at < 0) return;
+  const todo = command.options.some(({ long }) => long === "--base64")
+    ? "give such keys and values with --base64, and rename such files"
+    : "correct it, or rename such a file";
+  throw usageError(`argument ${at + 1} is not UTF-8, or contains U+FFFD; ${todo}`);
+}
