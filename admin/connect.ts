@@ -9,7 +9,6 @@ import { QuorateError } from "../protocol/base/errors.ts";
 import type { Identity } from "../protocol/crypto/identity.ts";
 import type { Administration } from "./administration.ts";
 import type { Governance } from "./governance.ts";
-import type { AdminSessionOptions } from "./members/admin-session.ts";
 import { type AdministratorKey, type AdministratorSigner, isIdentity, usableKey } from "./signers/signer.ts";
 
 /** Options of `connectAdministration()`. */
@@ -63,7 +62,8 @@ export async function connectAdministration(options: SignerConnectOptions): Prom
   const ends = await endsOf(identity ? { ...options, identity } : options);
   if (voters.length === 0) throw new QuorateError("NOT_ADMINISTRATOR", "administrators must have at least one key");
   const { Administration } = await import("./administration.ts");
-  return await Administration.open({ ...waitOf(options), voters, ...ends });
+  const { timeoutMs, connectTimeoutMs } = options;
+  return await Administration.open({ timeoutMs, connectTimeoutMs, voters, ...ends });
 }
 
 /** Options of `connectGovernance()`. */
@@ -97,17 +97,7 @@ const CONNECT_GOVERNANCE = Signature.ofOptions<GovernanceConnectOptions>(
 export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
   [options] = CONNECT_GOVERNANCE.admit<[typeof options]>(arguments);
   const { Governance } = await import("./governance.ts");
-  const { signer } = options;
-  return await Governance.open({
-    ...waitOf(options),
-    voters: signer && [usableKey(signer)],
-    ...(await endsOf(options)),
-  });
-}
-
-function waitOf({
-  timeoutMs,
-  connectTimeoutMs,
-}: Omit<AdministrationConnectOptions, "administrators">): Pick<AdminSessionOptions, "timeoutMs" | "connectTimeoutMs"> {
-  return { timeoutMs, connectTimeoutMs };
+  const { signer, timeoutMs, connectTimeoutMs } = options;
+  const voters = signer && [usableKey(signer)];
+  return await Governance.open({ timeoutMs, connectTimeoutMs, voters, ...(await endsOf(options)) });
 }

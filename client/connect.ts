@@ -3,7 +3,7 @@
 
 import { channel } from "node:diagnostics_channel";
 import { dirname, join } from "node:path";
-import { QuorateError } from "../protocol/base/errors.ts";
+import { invalidArgument } from "../protocol/base/errors.ts";
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
@@ -105,8 +105,7 @@ export async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pic
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
   const keys = identity ?? (path === null ? undefined : join(dirname(path), "client.key"));
   if (keys === undefined) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       "identity is required: the path of a key file, or keys such as newIdentity(); optionsFromEnvironment() takes them from KV_IDENTITY_DATA",
     );
   }

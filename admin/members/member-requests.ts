@@ -11,23 +11,12 @@
  * 5. Requests with a `flow` have their own connection, so that no other answer waits behind theirs.
  */
 
-import type { Clock, Transport } from "../../client/base/ports.ts";
-import { type Digest, EMPTY, hex } from "../../protocol/base/bytes.ts";
+import { EMPTY, hex } from "../../protocol/base/bytes.ts";
 import { SEALED_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { type LineOptions, type MemberAnswer, MemberLine, type MemberRequest } from "./member-line.ts";
 
 export type { MemberAnswer, MemberProblem, MemberRequest } from "./member-line.ts";
-
-export interface MemberRequestsOptions {
-  readonly crypto: Crypto;
-  readonly transport: Transport;
-  readonly clock: Clock;
-  readonly cluster: Digest;
-  readonly identity: Identity;
-}
 
 function keyOf({ id, host, clientPort, boxKey }: Member, line: "flows" | "others"): string {
   return `${id} ${host} ${clientPort} ${hex(boxKey)} ${line}`;
@@ -37,7 +26,7 @@ export class MemberRequests {
   readonly #options: LineOptions;
   readonly #lines = new Map<string, MemberLine>();
 
-  constructor(options: MemberRequestsOptions) {
+  constructor(options: Omit<LineOptions, "sign">) {
     this.#options = { ...options, sign: options.crypto.signer(options.identity.signSeed) };
   }
 

@@ -9,7 +9,7 @@ import type { ClientList } from "../../client/base/client-rights.ts";
 import type { CallOptions } from "../../client/base/kv-types.ts";
 import type { Session } from "../../client/session/session.ts";
 import { bytesOf } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { PROPOSERS_READ, type Proposer } from "../../protocol/governance/proposers.ts";
@@ -159,10 +159,7 @@ export class GovernanceReads {
   async log(options: LogOptions = {}, ageMsMax = Infinity): Promise<LogPage> {
     const { limit = LOG_ENTRIES, before = Number.MAX_SAFE_INTEGER } = options;
     if (!Number.isSafeInteger(limit) || limit < 1 || !Number.isSafeInteger(before) || before < 0) {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        "limit must be a positive integer, and before must be an instance number",
-      );
+      throw invalidArgument("limit must be a positive integer, and before must be an instance number");
     }
     const found: LogEntry[] = [];
     /** The instance at which the page ends; 0 until `limit` entries are found. */

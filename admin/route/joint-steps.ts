@@ -11,7 +11,7 @@ import { Scope } from "../../client/commands/scope.ts";
 import type { Condition, Operation } from "../../client/commands/txn-types.ts";
 import { comparisonOf } from "../../client/kv/transaction.ts";
 import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { JOINT_WRITE_BYTES_MAX, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
@@ -69,7 +69,7 @@ export function jointStep(
   const pinned = operations.map(rangeOf);
   const deletesSetting = change.type !== "write" && operations[0]?.type === "delete";
   if (deletesSetting && pinned.some((range) => present?.of(range)?.modRevision === 0))
-    throw new QuorateError("INVALID_ARGUMENT", `there is no such ${change.type} to delete; kv rule list shows them`);
+    throw invalidArgument(`there is no such ${change.type} to delete; kv rule list shows them`);
   const rule = change.type === "rule" ? ruleSetBy(operations[0] as JointOperation) : null;
   if (rule && needsComparison(rule, present)) pinned.push(rangeOfPrefix(rule.prefix));
   // An empty folder's name can be claimed anew. Other names are not compared, or their owners could void a takedown.
@@ -139,8 +139,7 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
     if (operation.type === "deleteRange") return deleteRangeCommand(scope, operation);
     if (operation.type === "put" && isPermanent(operation))
       return { type: "put", key: scope.key(operation.key), value: scope.value(operation.value) };
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       "a joint write can contain puts and deletes, but no reads, appends, increments, leases, TTLs or nested transactions",
     );
   });

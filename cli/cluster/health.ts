@@ -1,13 +1,12 @@
 /** What the replicas' reports ask of an operator. It decides between the exit codes 0 and 5 of `kv status`. */
 
 import { cutOff, isVoting } from "../../admin/members/serving.ts";
-import { describeLead } from "../../admin/members/time-ahead.ts";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
 import { TIME_AHEAD_ALARM, TIME_AHEAD_MS_MAX } from "../../protocol/base/time-ahead.ts";
 import { weakQuorumOf } from "../../protocol/ordering/view.ts";
 import { type Alarm, LEVEL_ALARM, type ReportedStatus } from "../../protocol/status.ts";
 import { printableText } from "../terminal/text.ts";
-import type { ClusterStatus } from "./status-text.ts";
+import { type ClusterStatus, leadLines } from "./status-text.ts";
 
 /**
  * The last three report a self-repair, and outlast it. While it runs, the replica does not vote; if it is stuck, the
@@ -26,21 +25,14 @@ function needsAction({ code, detail }: Alarm, { checkpoints, timeAheadMs = 0 }: 
 /** One phrase for each accused member, for each member with alarms that need action, and for a time that is ahead. */
 export function listFaults(cluster: ClusterStatus): string[] {
   const { replicas, verdicts = [] } = cluster;
-  const lead = describeLead(
-    replicas.map(({ status }) => status),
-    cluster,
-  );
+  const lead = leadLines(cluster);
   const accused = verdicts.filter(({ verdict }) => verdict !== "disputed");
   const alarmed = replicas.flatMap(({ replica, status }) => {
     const codes = new Set(status?.alarms?.filter((alarm) => needsAction(alarm, status)).map(({ code }) => code));
-    if (lead !== null) codes.delete(TIME_AHEAD_ALARM);
+    if (lead.length > 0) codes.delete(TIME_AHEAD_ALARM);
     return codes.size === 0 ? [] : printableText(`replica ${replica} has the alarm ${[...codes].join(", ")}`);
   });
-  return [
-    ...accused.map(({ replica }) => `replica ${replica} is accused`),
-    ...alarmed,
-    ...(lead === null ? [] : [lead]),
-  ];
+  return [...accused.map(({ replica }) => `replica ${replica} is accused`), ...alarmed, ...lead];
 }
 
 /** The highest instance that a correct member has executed. */

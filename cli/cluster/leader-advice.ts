@@ -11,7 +11,7 @@
  */
 
 import type { StatusAnswer } from "../../admin/members/replica-status.ts";
-import { type Mode, type ReplicaId, reachableOf } from "../../protocol/ordering/view.ts";
+import { type ReplicaId, reachableOf, type View } from "../../protocol/ordering/view.ts";
 
 /**
  * A leader move is recommended only if it saves at least this fraction and this many milliseconds, more than load
@@ -20,12 +20,7 @@ import { type Mode, type ReplicaId, reachableOf } from "../../protocol/ordering/
 const GAIN_SHARE_MIN = 0.1;
 const GAIN_MS_MIN = 5;
 
-export interface Sizes {
-  readonly mode: Mode;
-  readonly n: number;
-  readonly f: number;
-  readonly quorum: number;
-}
+export type Sizes = Pick<View, "mode" | "n" | "f" | "quorum">;
 
 export interface Estimate {
   readonly leader: ReplicaId;

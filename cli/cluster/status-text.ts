@@ -12,12 +12,12 @@ import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { TIME_AHEAD_ALARM } from "../../protocol/base/time-ahead.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
-import { type Mode, reachableOf } from "../../protocol/ordering/view.ts";
+import { reachableOf } from "../../protocol/ordering/view.ts";
 import type { RecoveryStatus, ReportedStatus } from "../../protocol/status.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { withProposals } from "../terminal/party-advice.ts";
 import { counted, formatBytes, printableText, tableText } from "../terminal/text.ts";
-import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
+import { gainsEnough, leaderAdvice, type Sizes } from "./leader-advice.ts";
 import type { AnswerCheck } from "./probe-answers.ts";
 
 interface Named {
@@ -27,11 +27,7 @@ interface Named {
   readonly signKey: string;
 }
 
-export interface ClusterStatus {
-  readonly mode: Mode;
-  readonly n: number;
-  readonly f: number;
-  readonly quorum: number;
+export interface ClusterStatus extends Sizes {
   /** The number of instances after which the leader rotates; 0 if it stays until it fails. */
   readonly rotation: number;
   readonly reachable: number;

@@ -35,16 +35,13 @@ ${RECEIPT_NOTE}`,
       const globals = globalsOf(command);
       const prefixBytes = checkEntryPrefix(argumentIn(prefix, options, "PREFIX"));
       const valueBytes = await readValue(value, io, command);
-      await writeWithReceipt(
-        { globals, io, receipt: options.receipt },
-        {
-          write: (kv) =>
-            settledWrite(kv, kv.append(prefixBytes, valueBytes, creationOf(options)), (result) =>
-              appendedOf(prefixBytes, result),
-            ),
-          report: (entry) => writeOut(io, appendedOutput(globals.output, entry)),
-          done: ({ keyBytes, revision }) => ({ type: "put", key: keyBytes, revision }),
-        },
-      );
+      await writeWithReceipt(io, command, {
+        write: (kv) =>
+          settledWrite(kv, kv.append(prefixBytes, valueBytes, creationOf(options)), (result) =>
+            appendedOf(prefixBytes, result),
+          ),
+        report: (entry) => writeOut(io, appendedOutput(globals.output, entry)),
+        done: ({ keyBytes, revision }) => ({ type: "put", key: keyBytes, revision }),
+      });
     });
 }

@@ -5,10 +5,10 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { storedRule } from "../../protocol/governance/rule-forms.ts";
 import { ruleName } from "../../protocol/governance/rules.ts";
 import { Command } from "../input/command.ts";
-import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
+import { type Invocation, invocationOf, previewing } from "../proposal/connection.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { escaped, prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
-import { ADMIN_KEY_OPTION, administratorFiles } from "../view/administrators.ts";
+import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 
 interface NamedList extends ClientList {
   readonly names: ReadonlyMap<string, string>;
@@ -29,9 +29,9 @@ export function listCommand(io: Io): Command {
         '"expires","effective":{"party","isMain","parent","read","write","expires"}}],"rules"}; "effective" has the rights in force; a client that may propose also has "propose"; prefixes have the same format as in kv client grant',
       examples: ["kv client list", "kv client list -o json"],
     })
-    .action(async (options: { readonly adminKey?: readonly string[] }, command: Command) => {
+    .action(async (_options: object, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
-      const list = await listOf(invocation, administratorFiles(invocation.cluster, options.adminKey));
+      const list = await listOf(invocation);
       if (invocation.format === "json") await writeOut(io, `${JSON.stringify(listJson(list))}\n`);
       else if (list.open) await writeOut(io, "this cluster is open: every client may read and write every key\n");
       else await writeOut(io, listTable(list));
@@ -39,8 +39,8 @@ export function listCommand(io: Io): Command {
     });
 }
 
-function listOf(invocation: Invocation, adminKey: readonly string[] | undefined): Promise<NamedList> {
-  return reading(invocation, { adminKey }, async (governance) => {
+function listOf(invocation: Invocation): Promise<NamedList> {
+  return previewing(invocation, async (governance) => {
     const [list, names] = await Promise.all([governance.clients(), governance.names()]);
     const { route } = governance;
     const proposers = await route.call({}, (wait) => route.parts.reads.proposers(wait));

@@ -23,7 +23,7 @@ import { readInput } from "../input/piped-files.ts";
 import { revokeOwnClient } from "../party/own-clients.ts";
 import { clusterTimeMs } from "../proposal/cluster-time.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
-import { clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
+import { type Candidates, clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, parseName, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -176,7 +176,7 @@ function grantCommand(io: Io): Command {
       for (const grantee of await granteesOf(invocation, options, client))
         grants.push(await grantFor(invocation, options, grantee));
       const [first, ...others] = grants as [NewGrant, ...NewGrant[]];
-      await submitChange(invocation, options, {
+      await submitChange(invocation, {
         change: { type: "grant", ...first, name: options.name, others },
         manner: "quiet",
         outcome: () => ({
@@ -219,7 +219,7 @@ async function grantFor(
     keys,
     read: [...(kept?.read ?? []), ...named.read],
     write: [...(kept?.write ?? []), ...named.write],
-    expiresMs: expires === undefined ? keptMs : (await clusterTimeMs(invocation, options)) + expires,
+    expiresMs: expires === undefined ? keptMs : (await clusterTimeMs(invocation)) + expires,
   };
 }
 
@@ -237,7 +237,7 @@ async function predecessorOf(invocation: Invocation, options: GrantCommandOption
   if (name === undefined || !isPartyName(name)) return undefined;
   const { read, write } = prefixesOf(options, { mayBeEmpty: true });
   if (read.length + write.length > 0) return undefined;
-  const { clients, names } = await knownClients(invocation, options);
+  const { clients, names } = await knownClients(invocation);
   const mains = clients.filter(({ id, state }) => names.get(id) === name && state !== "expired");
   const [first] = mains;
   if (first && mains.every((main) => areSameRights(main, first))) return first;
@@ -289,7 +289,7 @@ async function granteesOf(
     throw usageError("specify either the client's name or its keys");
   if (word === undefined || isKeys) {
     const keys = word === undefined ? keysOf(options) : fromHex(word);
-    const list = options.add && (await reading(invocation, options, (governance) => governance.clients()));
+    const list = options.add && (await reading(invocation, (governance) => governance.clients()));
     return [{ keys, present: list?.clients.find(({ id, state }) => id === idOf(keys) && state !== "revoked") }];
   }
   return (await clientsToGrant(invocation, options, word)).map((present) => {
@@ -313,10 +313,10 @@ function revokeCommand(io: Io): Command {
       json: `{"id","revoked":true}, and "ids" if there are several; ${PROPOSED_JSON}`,
       examples: ["kv client revoke ID", "kv client revoke alice/shop", "kv client revoke bob/app --propose"],
     })
-    .action(async (client: string, options: ProposeOptions, command: Command) => {
+    .action(async (client: string, _options: object, command: Command) => {
       const invocation = invocationOf(io, command);
-      const own = await revokeOwnClient(invocation, options, client);
-      const ids = own ?? (mayName(client) ? await clientsToRevoke(invocation, options, client) : [client]);
+      const own = await revokeOwnClient(invocation, client);
+      const ids = own ?? (mayName(client) ? clientsMeant(client, await knownClients(invocation)) : [client]);
       const [id = client, ...others] = ids;
       const outcome = {
         json: { id, revoked: true, ...(others.length > 0 && { ids }) },
@@ -324,7 +324,7 @@ function revokeCommand(io: Io): Command {
       };
       if (own)
         return await writeOut(io, `${invocation.format === "json" ? JSON.stringify(outcome.json) : outcome.text}\n`);
-      await submitChange(invocation, options, {
+      await submitChange(invocation, {
         change: { type: "revoke", id, others },
         manner: "quiet",
         outcome: () => outcome,
@@ -332,19 +332,12 @@ function revokeCommand(io: Io): Command {
     });
 }
 
-async function knownClients(
-  invocation: Invocation,
-  options: ProposeOptions,
-): Promise<{ clients: ClientRights[]; names: ReadonlyMap<string, string> }> {
-  const [names, { clients }] = await reading(invocation, options, (governance) =>
+async function knownClients(invocation: Invocation): Promise<Candidates & { clients: ClientRights[] }> {
+  const [names, { clients }] = await reading(invocation, (governance) =>
     Promise.all([governance.names(), governance.clients()]),
   );
-  return { clients: clients.filter(({ state }) => state !== "revoked"), names };
-}
-
-async function clientsToRevoke(invocation: Invocation, options: ProposeOptions, word: string): Promise<string[]> {
-  const { clients, names } = await knownClients(invocation, options);
-  return clientsMeant(word, { keys: clients.map(({ id }) => id), names, what: "client with rights" });
+  const known = clients.filter(({ state }) => state !== "revoked");
+  return { clients: known, names, keys: known.map(({ id }) => id), what: "client with rights" };
 }
 
 /**
@@ -355,8 +348,8 @@ async function clientsToGrant(
   options: GrantCommandOptions,
   word: string,
 ): Promise<ClientRights[]> {
-  const { clients, names } = await knownClients(invocation, options);
-  const among = { keys: clients.map(({ id }) => id), names, what: "client with rights" };
+  const among = await knownClients(invocation);
+  const { clients } = among;
   const meant = clientsMeant(word, among);
   const onlyAdds = options.add && options.expires === undefined;
   const changed = clients.filter(
@@ -380,9 +373,8 @@ function limitCommand(io: Io): Command {
       json: `{"maxClients":50000}; ${PROPOSED_JSON}`,
       examples: ["kv client limit 50000"],
     })
-    .action(async (maxClients: number, options: ProposeOptions, command: Command) => {
-      const invocation = invocationOf(io, command);
-      await submitChange(invocation, options, {
+    .action(async (maxClients: number, _options: object, command: Command) => {
+      await submitChange(invocationOf(io, command), {
         change: { type: "limitClients", maxClients },
         manner: "quiet",
         outcome: () => ({ json: { maxClients }, text: `at most ${maxClients} clients` }),

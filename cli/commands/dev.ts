@@ -194,13 +194,11 @@ function readyText(id: number, replica: ReplicaProcess, readyLine: string): stri
 function stopRequest(): { signal: Promise<"asked">; wasAsked: () => boolean; release: () => void } {
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
   let asked = false;
-  let onSignal = (): void => {};
-  const signal = new Promise<"asked">((resolve) => {
-    onSignal = () => {
-      asked = true;
-      resolve("asked");
-    };
-  });
+  const { promise: signal, resolve } = Promise.withResolvers<"asked">();
+  const onSignal = (): void => {
+    asked = true;
+    resolve("asked");
+  };
   for (const name of signals) process.on(name, onSignal);
   const release = (): void => {
     for (const name of signals) process.off(name, onSignal);

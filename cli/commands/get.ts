@@ -30,11 +30,17 @@ import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
 import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
-interface GetOptions extends ArgumentForm, FromMirrors {
+/** The options of the commands that read keys. Each command has some of them. */
+export interface ReadFlags extends ArgumentForm {
   readonly consistency: Consistency;
   readonly revision?: bigint;
+  readonly limit?: number;
+  readonly keysOnly?: true;
   readonly stamps?: true;
   readonly owner?: true;
+}
+
+interface GetOptions extends ReadFlags, FromMirrors {
   readonly timeLeft?: true;
 }
 
@@ -144,7 +150,7 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
     })
     .action(async (key: string | undefined, options: DeleteOptions, command: Command) => {
       const globals = globalsOf(command);
-      if (options.prefix !== undefined) return await deletePrefix(io, { command, key, options });
+      if (options.prefix !== undefined) return await deletePrefix(io, command, key);
       if (key === undefined) {
         return command.error("error: missing required argument 'key'", { code: "commander.missingArgument" });
       }
@@ -155,41 +161,32 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
         return await submitJoint(io, command, { type: "write", if: conditions, do: [op.delete(keyBytes)] });
       }
       const condition = options.ifRevision === undefined ? {} : { ifRevision: options.ifRevision };
-      await writeWithReceipt(
-        { globals, io, receipt: options.receipt },
-        {
-          write: (kv) => settledWrite(kv, kv.delete(keyBytes, condition), deletedOf),
-          async report(outcome) {
-            await writeOut(io, deletedText(globals.output, { key: keyBytes, ...outcome }));
-            if (outcome.deleted) return;
-            writeErr(io, `kv: not found: ${printable(keyBytes)}\n`);
-            end(EXIT.NOT_FOUND);
-          },
-          done: ({ revision, deleted }) => ({ type: "delete", keys: keyBytes, revision, deleted: Number(deleted) }),
+      await writeWithReceipt(io, command, {
+        write: (kv) => settledWrite(kv, kv.delete(keyBytes, condition), deletedOf),
+        async report(outcome) {
+          await writeOut(io, deletedText(globals.output, { key: keyBytes, ...outcome }));
+          if (outcome.deleted) return;
+          writeErr(io, `kv: not found: ${printable(keyBytes)}\n`);
+          end(EXIT.NOT_FOUND);
         },
-      );
+        done: ({ revision, deleted }) => ({ type: "delete", keys: keyBytes, revision, deleted: Number(deleted) }),
+      });
     });
 }
 
-async function deletePrefix(
-  io: Io,
-  given: { command: Command; key: string | undefined; options: DeleteOptions },
-): Promise<void> {
-  const { command, key, options } = given;
+async function deletePrefix(io: Io, command: Command, key: string | undefined): Promise<void> {
+  const options = command.opts<DeleteOptions>();
   const globals = globalsOf(command);
   if (key !== undefined || options.ifRevision !== undefined) {
     throw usageError("--prefix cannot be used together with KEY or --if-revision");
   }
   const prefix = prefixToDelete(argumentIn(options.prefix ?? "", options, "--prefix"));
   if (proposes(options)) return await submitJoint(io, command, { type: "write", do: [op.deleteRange({ prefix })] });
-  await writeWithReceipt(
-    { globals, io, receipt: options.receipt },
-    {
-      write: (kv) => deleteWithProgress(io, kv, prefix),
-      report: (outcome) => writeOut(io, deletedRangeText(globals.output, outcome)),
-      done: ({ revision, deleted }) => ({ type: "delete", keys: { prefix }, revision, deleted }),
-    },
-  );
+  await writeWithReceipt(io, command, {
+    write: (kv) => deleteWithProgress(io, kv, prefix),
+    report: (outcome) => writeOut(io, deletedRangeText(globals.output, outcome)),
+    done: ({ revision, deleted }) => ({ type: "delete", keys: { prefix }, revision, deleted }),
+  });
 }
 
 /** `Kv.deletePrefix` with a progress line. Its parts are imported on use, so that they do not delay `kv --help`. */

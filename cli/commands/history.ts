@@ -1,6 +1,5 @@
 /** `kv history` prints the versions of a key, `kv count` counts keys, and `kv compact` deletes old history. */
 
-import type { Consistency } from "../../client/base/kv-types.ts";
 import { requireResult } from "../../client/base/results.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { stripAdvice } from "../../protocol/store/refusal-messages.ts";
@@ -9,7 +8,7 @@ import { settledWrite } from "../cluster/settled-write.ts";
 import { namedList } from "../cluster/writer-names.ts";
 import { Command } from "../input/command.ts";
 import { globalsAndFormat, globalsOf } from "../input/globals.ts";
-import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
+import { base64Option, keyArgument } from "../input/keys.ts";
 import { limitOption, parseRevision } from "../input/numbers.ts";
 import { boundsOf, type RangeBounds } from "../input/range-bounds.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
@@ -20,14 +19,10 @@ import { writeLines } from "../terminal/lines.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
-import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
+import { consistencyOption, type ReadFlags, revisionOption, stampsOption } from "./get.ts";
 
-interface HistoryCommandOptions extends ArgumentForm {
-  readonly limit?: number;
+interface HistoryCommandOptions extends ReadFlags {
   readonly before?: bigint;
-  readonly keysOnly?: true;
-  readonly stamps?: true;
-  readonly consistency: Consistency;
 }
 
 export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
@@ -91,11 +86,6 @@ function rowOf(change: ShownChange): string[] {
   return [type, String(createRevision), String(version), lease ?? "", ...shownValue(change)];
 }
 
-interface CountCommandOptions extends RangeBounds {
-  readonly revision?: bigint;
-  readonly consistency: Consistency;
-}
-
 export function countCommand(io: Io): Command {
   return new Command("count")
     .description("count keys at a single revision")
@@ -110,7 +100,7 @@ export function countCommand(io: Io): Command {
       json: '{"count":3}',
       examples: ["kv count", "kv count --prefix user/"],
     })
-    .action(async (options: CountCommandOptions, command: Command) => {
+    .action(async (options: ReadFlags & RangeBounds, command: Command) => {
       const globals = globalsOf(command);
       const range = boundsOf(options);
       const { revision, consistency } = options;

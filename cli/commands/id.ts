@@ -100,13 +100,8 @@ function readClientKey(file: string): Identity {
   }
   const { role, identity } = keyFileFrom(bytes, file);
   if (role !== "client") {
-    throw new QuorateError(
-      "KEY_FILE_INVALID",
-      `${file} contains keys for the role ${role}; specify a client key file`,
-      {
-        file,
-      },
-    );
+    const message = `${file} contains keys for the role ${role}; specify a client key file`;
+    throw new QuorateError("KEY_FILE_INVALID", message, { file });
   }
   return identity;
 }

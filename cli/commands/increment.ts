@@ -53,14 +53,11 @@ ${RECEIPT_NOTE}`,
       if (min !== undefined && max !== undefined && min > max) throw usageError("--min is above --max");
       const bounds = { ...(min !== undefined && { min }), ...(max !== undefined && { max }) };
       const operation = op.increment(key, by ?? 1, { ...bounds, ...creationOf(options) });
-      await writeWithReceipt(
-        { globals, io, receipt: options.receipt },
-        {
-          write: (kv) => increment(kv, operation),
-          report: (counter) => writeOut(io, incrementedText(globals.output, { key, ...counter })),
-          done: ({ revision }) => ({ type: "put", key, revision }),
-        },
-      );
+      await writeWithReceipt(io, command, {
+        write: (kv) => increment(kv, operation),
+        report: (counter) => writeOut(io, incrementedText(globals.output, { key, ...counter })),
+        done: ({ revision }) => ({ type: "put", key, revision }),
+      });
     });
 }
 

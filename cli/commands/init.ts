@@ -9,7 +9,14 @@ import { hostPort } from "../../protocol/config/host-name.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, revisionOffsetAt, rotationOf } from "../../protocol/membership/cluster.ts";
-import { type FaultModel, type Mode, quorumOf, ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
+import {
+  type FaultModel,
+  type Mode,
+  quorumOf,
+  ROTATION_DEFAULT,
+  ROTATION_MAX,
+  type View,
+} from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
 import { modeText } from "../cluster/status-text.ts";
 import { Command } from "../input/command.ts";
@@ -22,6 +29,7 @@ import { type Protection, skipLeasedOption, withoutOption } from "../input/prote
 import { anyClusterOption, trustedCluster } from "../input/trust.ts";
 import { chooseReplicaId } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
+import type { Accepted } from "../snapshot/foundable.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 
@@ -45,12 +53,8 @@ export interface InitOptions {
 /** The smallest number of replicas that tolerates one fault. */
 const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 
-interface InitCommandOptions extends InitOptions {
-  readonly unproven?: true;
-  readonly stale?: true;
-  readonly leasedKeys?: "skip";
+interface InitCommandOptions extends InitOptions, Accepted {
   readonly without?: readonly Protection[];
-  readonly formerView?: true;
   readonly anyCluster?: true;
   readonly join?: true;
   readonly id?: number;
@@ -327,32 +331,17 @@ export async function createCluster(
   refuseUnmirrorable(options.mirrored, options.mode);
   const { writeCluster } = await import("../local/write-cluster.ts");
   return await writeCluster({
+    ...options,
     directory: options.dir,
     replicas: options.replicas ?? REPLICAS_DEFAULT[options.mode],
-    mode: options.mode,
     hosts: options.host.split(","),
-    basePort: options.basePort,
-    samePorts: options.samePorts === true,
-    clients: options.clients,
-    maxClients: options.maxClients,
     signedRequests: options.signedRequests === true || options.faultModel === "malicious",
-    ...(options.faultModel === undefined ? {} : { faultModel: options.faultModel }),
-    ...(options.rotation === undefined ? {} : { rotation: options.rotation }),
-    level: options.level,
-    mirrored: options.mirrored,
     origin,
     accept,
   });
 }
 
-interface Sizes {
-  readonly mode: Mode;
-  readonly n: number;
-  readonly f: number;
-  readonly quorum: number;
-  /** The number of instances after which the leader rotates; 0 if it stays until it fails. */
-  readonly rotation: number;
-}
+type Sizes = Pick<View, "mode" | "n" | "f" | "quorum" | "rotation">;
 
 export function sizesOf(file: ClusterFile): Sizes {
   const n = file.members.length;

@@ -3,7 +3,7 @@
 import { Command } from "../input/command.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
-import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
+import { PROPOSED_JSON, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import type { Io } from "../terminal/io.ts";
 
@@ -30,9 +30,8 @@ function moveCommand(io: Io): Command {
       json: `{"leader":1,"previous":0 or null}; ${PROPOSED_JSON}`,
       examples: ["kv leader move 1", "kv leader move 0 -o json"],
     })
-    .action(async (replica: number, options: ProposeOptions, command: Command) => {
-      const invocation = invocationOf(io, command);
-      await submitChange(invocation, options, {
+    .action(async (replica: number, _options: object, command: Command) => {
+      await submitChange(invocationOf(io, command), {
         change: { type: "moveLeader", replica },
         manner: "quiet",
         async outcome({ leader: previous }, route) {

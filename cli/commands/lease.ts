@@ -168,11 +168,8 @@ export async function writeLeases(
   const cells = ({ id, seconds, leftMs, owner }: LeaseState): string[] => {
     return [id, String(seconds), String(Math.floor(leftMs / 1_000)), owner];
   };
-  if (format === "table") {
-    const rows: string[][] = [];
-    for await (const lease of leases) rows.push(cells(lease));
-    return await writeOut(io, tableText(["LEASE", "SECONDS", "LEFT", "CLIENT"], rows));
-  }
+  if (format === "table")
+    return await writeOut(io, tableText(["LEASE", "SECONDS", "LEFT", "CLIENT"], await Array.fromAsync(leases, cells)));
   const json = ({ id, seconds, leftMs, owner }: LeaseState) => JSON.stringify({ id, seconds, leftMs, owner });
   await writeLines(io, leases, format === "json" ? json : (lease) => cells(lease).join("\t"));
 }

@@ -1,29 +1,24 @@
 /** `kv list`: prints one level below a prefix, as folders and keys. */
 
-import type { Child, Consistency, Entry, KeyEntry } from "../../client/base/kv-types.ts";
+import type { Child, Entry, KeyEntry } from "../../client/base/kv-types.ts";
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { Command } from "../input/command.ts";
 import { globalsAndFormat } from "../input/globals.ts";
-import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
+import { argumentIn, base64Option } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
-import { entryJson } from "../terminal/result-text.ts";
+import { entryJson, shownEntry } from "../terminal/result-text.ts";
 import { printable } from "../terminal/text.ts";
-import { consistencyOption, ownerOption, revisionOption } from "./get.ts";
+import { consistencyOption, ownerOption, type ReadFlags, revisionOption } from "./get.ts";
 import { simpleLine } from "./range.ts";
 
-interface ListOptions extends ArgumentForm {
+interface ListOptions extends ReadFlags {
   readonly prefix?: string;
   readonly delimiter?: string;
-  readonly limit?: number;
-  readonly keysOnly?: true;
-  readonly owner?: true;
-  readonly consistency: Consistency;
-  readonly revision?: bigint;
 }
 
 export function listCommand(io: Io): Command {
@@ -56,7 +51,7 @@ export function listCommand(io: Io): Command {
         const { type, keyBytes: key } = child;
         if (type === "folder")
           return format === "json" ? JSON.stringify({ type, ...bytesField("key", key) }) : printable(key);
-        const entry = { ...child, key, value: "value" in child ? child.value : null };
+        const entry = shownEntry(child);
         return format === "json" ? entryJson(entry) : simpleLine(entry, options);
       };
       const how = { prefix, delimiter, limit, keysOnly, owner, revision, [WITH_LEASES]: format === "json" };

@@ -9,7 +9,7 @@ import { Command } from "../input/command.ts";
 import { namedKeyIn } from "../input/public-keys.ts";
 import { invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
 import { keyMeant, mayName, WHOLE_KEY } from "../proposal/keys.ts";
-import { forceOption, PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
+import { forceOption, PROPOSED_JSON, withPropose } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -65,9 +65,9 @@ function listCommand(io: Io): Command {
       json: '{"names":[{"key","role":"replica"|"administrator"|"client"|"none","replica":0 or null,"name" or null}]}',
       examples: ["kv name list"],
     })
-    .action(async (options: ProposeOptions, command: Command) => {
+    .action(async (_options: object, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
-      const names = await reading(invocation, options, knownTo);
+      const names = await reading(invocation, knownTo);
       if (invocation.format === "json") return await writeOut(io, `${JSON.stringify({ names })}\n`);
       const rows = names.map(({ key, role, replica, name }) => [
         name ?? "-",
@@ -93,13 +93,13 @@ function setCommand(io: Io): Command {
       json: `{"applied":true,"steps":[{"type","title","fields"}]}; ${PROPOSED_JSON}`,
       examples: ["kv name set 0=alice 1=bob", "kv name set alice.pub=alice/app --propose"],
     })
-    .action(async (pairs: readonly string[], options: ProposeOptions) => {
+    .action(async (pairs: readonly string[]) => {
       const invocation = invocationOf(io, command);
       const wanted = pairs.map(pairIn);
-      const known = await reading(invocation, options, knownTo);
+      const known = await reading(invocation, knownTo);
       const names = wanted.map(({ who, name }): KeyName => ({ key: keyOf(who, known), name }));
       if (new Set(names.map(({ key }) => key)).size < names.length) throw usageError("the same key is given twice");
-      await submitChange(invocation, options, { change: { type: "name", names }, manner: "shown" });
+      await submitChange(invocation, { change: { type: "name", names }, manner: "shown" });
     });
 }
 

@@ -363,7 +363,7 @@ function successorCommand(io: Io): Command {
     });
 }
 
-async function joining(path: string, { clients }: PartyOptions): Promise<JoiningParty> {
+async function joining(path: string, clients: JoiningParty["clients"]): Promise<JoiningParty> {
   const { readParty } = await import("../party/read-party.ts");
   return { file: readParty(path).file, clients };
 }
@@ -385,36 +385,22 @@ function partyChangeCommands(io: Io): Command[] {
   })
     .argument("<name>", "the party to remove")
     .addOption(successorOption());
-  return [
-    withJoining(add).action(async (path: string, options: PartyOptions, command: Command) => {
-      const party = await joining(path, options);
-      await changeParties(io, command, { type: "addParty", party, threshold: options.threshold });
-    }),
-    withJoining(replace).action(async (name: string, path: string, options: PartyOptions, command: Command) => {
-      const party = await joining(path, options);
-      await changeParties(io, command, {
-        type: "replaceParty",
-        name,
-        party,
-        threshold: options.threshold,
-        successor: options.successor,
-      });
-    }),
-    remove.action((name: string, options: PartyOptions, command: Command) =>
-      changeParties(io, command, {
-        type: "removeParty",
-        name,
-        threshold: options.threshold,
-        successor: options.successor,
-      }),
-    ),
-    successorCommand(io),
-  ];
+  withJoining(add).action(async (path: string, { clients, threshold }: PartyOptions, command: Command) =>
+    changeParties(io, command, { type: "addParty", party: await joining(path, clients), threshold }),
+  );
+  withJoining(replace).action(async (name: string, path: string, options: PartyOptions, command: Command) => {
+    const { clients, threshold, successor } = options;
+    const party = await joining(path, clients);
+    await changeParties(io, command, { type: "replaceParty", name, party, threshold, successor });
+  });
+  remove.action((name: string, { threshold, successor }: PartyOptions, command: Command) =>
+    changeParties(io, command, { type: "removeParty", name, threshold, successor }),
+  );
+  return [add, replace, remove, successorCommand(io)];
 }
 
 async function changeParties(io: Io, command: Command, change: ProposedChange): Promise<void> {
   const invocation = invocationOf(io, command);
-  const options = command.opts<PartyOptions>();
-  if (options.clients === "none") writeErr(io, `warning: ${NO_CLIENTS_WARNING}\n`);
-  await submitChange(invocation, options, { change, manner: "confirmed" });
+  if (command.opts<PartyOptions>().clients === "none") writeErr(io, `warning: ${NO_CLIENTS_WARNING}\n`);
+  await submitChange(invocation, { change, manner: "confirmed" });
 }

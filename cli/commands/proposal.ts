@@ -62,10 +62,10 @@ function listCommand(io: Io): Command {
       json: `{"proposals":[…]}; each item is ${AS_SHOW}`,
       examples: ["kv proposal list", "kv proposal list -o json"],
     })
-    .action(async (options: ProposeOptions & { readonly all?: true }, command: Command) => {
+    .action(async (options: { readonly all?: true }, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const { listText } = await import("../proposal/text.ts");
-      const all = await reading(invocation, options, (governance) => governance.list());
+      const all = await reading(invocation, (governance) => governance.list());
       const proposals = all.filter(({ state }) => options.all || state !== "done");
       const json = invocation.format === "json";
       await writeOut(io, json ? `${jsonFor(invocation, { proposals })}\n` : listText(invocation, proposals, all));
@@ -86,10 +86,10 @@ function showCommand(io: Io): Command {
       json: PROPOSAL_JSON,
       examples: ["kv proposal show 7f3a"],
     })
-    .action(async (id: string, options: ProposeOptions, command: Command) => {
+    .action(async (id: string, _options: object, command: Command) => {
       const invocation = invocationOf(io, command);
       const { printState, reviewText } = await import("../proposal/text.ts");
-      const info = await reading(invocation, options, (governance) => governance.get(id));
+      const info = await reading(invocation, (governance) => governance.get(id));
       if (invocation.format !== "json") writeReport(io, "stdout", reviewText(invocation, info.review));
       await printState(invocation, info);
     });
@@ -112,9 +112,9 @@ function approveCommand(io: Io): Command {
       json: AS_SHOW,
       examples: ["kv proposal approve 7f3a"],
     })
-    .action(async (id: string, options: ProposeOptions, command: Command) => {
+    .action(async (id: string, _options: object, command: Command) => {
       const { approveProposal } = await import("../proposal/voting.ts");
-      await approveProposal({ ...invocationOf(io, command), options }, id);
+      await approveProposal(invocationOf(io, command), id);
     });
 }
 
@@ -162,9 +162,9 @@ function withdrawCommand(io: Io): Command {
       json: AS_SHOW,
       examples: ["kv proposal withdraw 7f3a"],
     })
-    .action(async (id: string, options: ProposeOptions, command: Command) => {
+    .action(async (id: string, _options: object, command: Command) => {
       const { withdrawProposal } = await import("../proposal/voting.ts");
-      await withdrawProposal({ ...invocationOf(io, command), options }, id);
+      await withdrawProposal(invocationOf(io, command), id);
     });
 }
 
@@ -182,9 +182,9 @@ function finishCommand(io: Io): Command {
       json: AS_SHOW,
       examples: ["kv proposal finish 7f3a"],
     })
-    .action(async (id: string, options: ProposeOptions, command: Command) => {
+    .action(async (id: string, _options: object, command: Command) => {
       const { finishProposal } = await import("../proposal/voting.ts");
-      await finishProposal({ ...invocationOf(io, command), options }, id);
+      await finishProposal(invocationOf(io, command), id);
     });
 }
 
@@ -203,10 +203,10 @@ function logCommand(io: Io): Command {
         '"type","title","fields":[{"label","value"}]}],"missing":null|"cut"|"before-level-6"}',
       examples: ["kv proposal log", "kv proposal log --limit 20 -o table"],
     })
-    .action(async (options: ProposeOptions & { readonly limit?: number }, command: Command) => {
+    .action(async (options: { readonly limit?: number }, command: Command) => {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const { logOf, logText } = await import("../proposal/log.ts");
-      const log = await reading(invocation, options, (governance) => logOf(governance, options.limit));
+      const log = await reading(invocation, (governance) => logOf(governance, options.limit));
       const text = logText(invocation, log);
       if (invocation.format === "simple") writeReport(io, "stdout", text);
       else await writeOut(io, text);
@@ -227,12 +227,12 @@ function exportCommand(io: Io): Command {
       json: '{"file","id"}',
       examples: ["kv proposal export 7f3a p.json"],
     })
-    .action(async (word: string, file: string, options: ProposeOptions, command: Command) => {
+    .action(async (word: string, file: string, _options: object, command: Command) => {
       const invocation = invocationOf(io, command);
       const { exportWarnings, linesText, ownCommand } = await import("../proposal/text.ts");
       const { writeNameProofs } = await import("../proposal/name-proofs.ts");
       requireReplaceable(file, "proposal");
-      const { id, proofs } = await reading(invocation, options, async (governance) => {
+      const { id, proofs } = await reading(invocation, async (governance) => {
         const info = await governance.get(word);
         const text = await governance.export(info.id);
         writeOutput(io, file, text, { isPrivate: true });
@@ -266,8 +266,8 @@ function importCommand(io: Io): Command {
       json: AS_SHOW,
       examples: ["kv proposal import p.json"],
     })
-    .action(async (path: string, options: ProposeOptions, command: Command) => {
+    .action(async (path: string, _options: object, command: Command) => {
       const { importProposal } = await import("../proposal/voting.ts");
-      await importProposal({ ...invocationOf(io, command), options }, path);
+      await importProposal(invocationOf(io, command), path);
     });
 }

@@ -82,15 +82,12 @@ export function putCommand(io: Io): Command {
           do: [op.put(keyBytes, valueBytes, expiryOf(options))],
         });
       }
-      await writeWithReceipt(
-        { globals, io, receipt: options.receipt },
-        {
-          write: (kv) =>
-            settledWrite(kv, kv.put(keyBytes, valueBytes, settings), (result) => writtenOf(putResultOf(result))),
-          report: (written) => writeOut(io, writtenText(globals.output, { key: keyBytes, ...written })),
-          done: ({ revision }) => ({ type: "put", key: keyBytes, revision }),
-        },
-      );
+      await writeWithReceipt(io, command, {
+        write: (kv) =>
+          settledWrite(kv, kv.put(keyBytes, valueBytes, settings), (result) => writtenOf(putResultOf(result))),
+        report: (written) => writeOut(io, writtenText(globals.output, { key: keyBytes, ...written })),
+        done: ({ revision }) => ({ type: "put", key: keyBytes, revision }),
+      });
     });
 }
 

@@ -1,6 +1,5 @@
 /** `kv range`: prints the entries with a prefix or between two keys, reading them page by page. */
 
-import type { Consistency } from "../../client/base/kv-types.ts";
 import { WITH_LEASES } from "../../client/base/with-leases.ts";
 import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
@@ -14,19 +13,20 @@ import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from ".
 import { type Io, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
 import { progressOn } from "../terminal/progress.ts";
-import { type Columns, entryJson, entryTable, extraCells, type ShownEntry } from "../terminal/result-text.ts";
+import {
+  type Columns,
+  entryJson,
+  entryTable,
+  extraCells,
+  type ShownEntry,
+  shownEntry,
+} from "../terminal/result-text.ts";
 import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
-import { consistencyOption, ownerOption, revisionOption, stampsOption } from "./get.ts";
+import { consistencyOption, ownerOption, type ReadFlags, revisionOption, stampsOption } from "./get.ts";
 
-export interface RangeOptions extends RangeBounds, FromMirrors {
-  readonly limit?: number;
+export interface RangeOptions extends ReadFlags, RangeBounds, FromMirrors {
   readonly reverse?: true;
-  readonly keysOnly?: true;
-  readonly stamps?: true;
-  readonly owner?: true;
-  readonly consistency: Consistency;
-  readonly revision?: bigint;
 }
 
 export function rangeCommand(io: Io): Command {
@@ -84,17 +84,10 @@ async function* scan(
   withLeases: boolean,
 ): AsyncGenerator<ShownEntry> {
   const { limit, reverse, keysOnly, consistency, revision, stamps, owner } = options;
-  const how = {
-    consistency,
-    revision,
-    [WITH_LEASES]: withLeases,
-    ...(limit === undefined ? {} : { limit }),
-    ...(reverse ? { reverse } : {}),
-    ...(keysOnly ? { keysOnly } : {}),
-  };
-  const entries = kv.range({ ...range, ...how, stamps, owner });
+  const how = { consistency, revision, limit, reverse, keysOnly, stamps, owner, [WITH_LEASES]: withLeases };
+  const entries = kv.range({ ...range, ...how });
   for await (const entry of stamps ? namedList(kv, entries) : entries) {
-    yield { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
+    yield shownEntry(entry);
   }
 }
 

@@ -4,7 +4,7 @@ import { InvalidArgumentError, Option } from "commander";
 import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
 import { withKv } from "../cluster/session.ts";
 import { Command } from "../input/command.ts";
-import { type Globals, globalsAndFormat } from "../input/globals.ts";
+import { globalsAndFormat, globalsOf } from "../input/globals.ts";
 import { base64Option, keyArgument } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
@@ -105,10 +105,9 @@ export function receiptOption(): Option {
   return new Option("--receipt <file>", "save a receipt for this write, which can be checked with kv verify");
 }
 
-export async function writeWithReceipt<T>(
-  { globals, io, receipt }: { readonly globals: Globals; readonly io: Io; readonly receipt: string | undefined },
-  steps: ReceiptedWrite<T>,
-): Promise<void> {
+export async function writeWithReceipt<T>(io: Io, command: Command, steps: ReceiptedWrite<T>): Promise<void> {
+  const globals = globalsOf(command);
+  const { receipt } = command.opts<ReceiptOption>();
   if (receipt === undefined) return await steps.report(await withKv(globals, io, steps.write));
   const { writeAndTake } = await import("../receipt/taking.ts");
   await writeAndTake(globals, io, receipt, steps);

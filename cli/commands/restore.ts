@@ -152,7 +152,7 @@ async function restorePrefix(
     }
     const propose = async (change: JointChange | null): Promise<void> => {
       const { proposeDeploy } = await import("../restore/rivals.ts");
-      await proposeDeploy({ ...invocationOf(io, command), options }, prefix, change);
+      await proposeDeploy(invocationOf(io, command), prefix, change);
     };
     const changes = await restore(kv, { io, format, prefix, source, options, propose });
     if (options.exitCode && changes > 0) end(EXIT.NOT_FOUND);

@@ -90,7 +90,7 @@ function setCommand(io: Io): Command {
         limits = { ...(await limitsInForce(globals, io, { cluster, adminKey })), ...named };
         return { type: "limitHistory", limits };
       };
-      await submitChange(invocation, options, {
+      await submitChange(invocation, {
         change: all ? { type: "limitHistory", limits } : reread,
         rereads: !all,
         manner: "quiet",

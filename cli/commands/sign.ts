@@ -18,15 +18,8 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
 import { Command } from "../input/command.ts";
 import { isPipe } from "../input/piped-files.ts";
-import { invocationOf, type Command as Signing } from "../proposal/connection.ts";
-import {
-  forceOption,
-  type ProposeOptions,
-  STEPS_OPTION,
-  VALUES_OPTION,
-  withoutOption,
-  withWait,
-} from "../proposal/options.ts";
+import { type Invocation, invocationOf } from "../proposal/connection.ts";
+import { forceOption, STEPS_OPTION, VALUES_OPTION, withoutOption, withWait } from "../proposal/options.ts";
 import { ask } from "../terminal/ask.ts";
 import { type Io, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
@@ -57,8 +50,8 @@ export function signCommand(io: Io): Command {
         'proposal always gives the second form, plus "id"',
       examples: ["kv sign p.json", "kv sign change.json --admin-key bob-admin.key"],
     })
-    .action(async (given: string, options: ProposeOptions, command: Command) => {
-      const signing = { ...invocationOf(io, command), options };
+    .action(async (given: string, _options: object, command: Command) => {
+      const signing = invocationOf(io, command);
       const { signedFileBytes, signProposalFile } = await import("../proposal/file.ts");
       const { isProposalFile } = await import("../../admin/ballots/proposal-file.ts");
       const bytes = signedFileBytes(given);
@@ -82,7 +75,7 @@ function whyAhead({ view, number }: AddressList, installed: AddressList | null):
 }
 
 /** Works without a quorum, because address lists are meant for clusters that have lost theirs. */
-async function signAddresses(command: Signing, path: string, given: SignedAddressList): Promise<void> {
+async function signAddresses(command: Invocation, path: string, given: SignedAddressList): Promise<void> {
   const { io, globals, cluster, options } = command;
   await followViews(globals, io, cluster);
   const { chain, list: installed } = await knownAddresses(cluster);

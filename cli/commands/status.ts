@@ -23,6 +23,7 @@ import { chooseCluster, clusterPathOf, type Globals, globalsAndFormat } from "..
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, reading } from "../proposal/connection.ts";
 import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { whenAsked } from "../terminal/interrupt.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { sizesOf } from "./init.ts";
 
@@ -243,7 +244,7 @@ async function reportOnce(
     seen = await reports.next();
     outcome = await reports.assess(seen);
   }
-  const invocation = { io, format, cluster: choice, globals: { ...globals, timeout: timeoutMs } };
+  const invocation = { io, format, cluster: choice, options: {}, globals: { ...globals, timeout: timeoutMs } };
   const asks = seen.needsProposals && missingQuorum(seen.replicas, seen) === null;
   const cluster = { ...seen, proposals: asks ? await openProposals(invocation, timeoutMs) : undefined };
   const wide = format === "table";
@@ -263,7 +264,7 @@ async function pollUntil(endMs: number, isDone: (leftMs: number) => Promise<bool
 async function openProposals(invocation: Invocation, timeoutMs: number): Promise<ClusterStatus["proposals"]> {
   const { isOpen } = await import("../../admin/ballots/progress.ts");
   const signal = AbortSignal.timeout(timeoutMs);
-  const all = await reading(invocation, {}, (governance) => governance.list({ signal })).catch((error: unknown) => {
+  const all = await reading(invocation, (governance) => governance.list({ signal })).catch((error: unknown) => {
     if (!(error instanceof QuorateError)) throw error;
   });
   const open = all?.filter((info) => isOpen(info) && info.withdrawals.length === 0);
@@ -377,7 +378,7 @@ async function watch(
   if (interval < INTERVAL_MS_MIN) throw usageError(`--interval must be at least ${INTERVAL_MS_MIN}ms`);
   const stop = new AbortController();
   const onSignal = (): void => stop.abort();
-  const interrupted = aborted(stop.signal);
+  const interrupted = whenAsked(stop.signal);
   process.once("SIGINT", onSignal).once("SIGTERM", onSignal);
   try {
     for (let seen = 1; ; seen++) {
@@ -393,10 +394,6 @@ async function watch(
   } finally {
     process.off("SIGINT", onSignal).off("SIGTERM", onSignal);
   }
-}
-
-function aborted(signal: AbortSignal): Promise<null> {
-  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(null), { once: true }));
 }
 
 function shown(io: Io, cluster: ClusterStatus, format: Format): string {

@@ -69,7 +69,7 @@ export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(receiptOption())
     .helpTail(HELP)
     .action(async (options: ReceiptOption & JointOptions, command: Command) => {
-      const { globals, format } = globalsAndFormat(command, ["simple", "json", "table"]);
+      const { format } = globalsAndFormat(command, ["simple", "json", "table"]);
       if (io.stdin.isTTY) writeErr(io, "kv: reading the transaction from the terminal; end it with Ctrl-D\n");
       const input = await readAll(io.stdin, LINE_BYTES_MAX);
       if (!input) throw usageError(`the transaction is longer than ${LINE_BYTES_MAX} bytes; split it`);
@@ -81,23 +81,20 @@ export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
           );
         return await submitJoint(io, command, { type: "write", if: txn.conditions, do: txn.success });
       }
-      await writeWithReceipt(
-        { globals, io, receipt: options.receipt },
-        {
-          write: (kv) => commit(kv, txn),
-          async report(committed) {
-            await writeOut(io, committedText(format, txn, committed));
-            if (isCutOff(txn, committed)) {
-              writeErr(io, `kv: ${CUT_OFF} --revision ${committed.revision}\n`);
-              end(EXIT.NOT_FOUND);
-            }
-            if (committed.succeeded) return;
-            writeErr(io, "kv: a condition of the transaction did not hold\n");
-            end(EXIT.REFUSED);
-          },
-          done: (committed) => ({ type: "txn", txn, committed, revision: committed.revision }),
+      await writeWithReceipt(io, command, {
+        write: (kv) => commit(kv, txn),
+        async report(committed) {
+          await writeOut(io, committedText(format, txn, committed));
+          if (isCutOff(txn, committed)) {
+            writeErr(io, `kv: ${CUT_OFF} --revision ${committed.revision}\n`);
+            end(EXIT.NOT_FOUND);
+          }
+          if (committed.succeeded) return;
+          writeErr(io, "kv: a condition of the transaction did not hold\n");
+          end(EXIT.REFUSED);
         },
-      );
+        done: (committed) => ({ type: "txn", txn, committed, revision: committed.revision }),
+      });
     });
 }
 

@@ -171,7 +171,7 @@ async function submit(
 ): Promise<void> {
   const invocation = invocationOf(io, command, ["simple", "table", "json"]);
   if (to) await followOnlyMember(invocation.globals, io, invocation.cluster, to);
-  await submitChange(invocation, command.opts(), {
+  await submitChange(invocation, {
     change,
     manner: "confirmed",
     preview: (draft) => planOutcome(draft, false),
@@ -357,7 +357,7 @@ function upgradeCommand(io: Io): Command {
     })
     .action(async (options: UpgradeOptions) => {
       const invocation = invocationOf(io, command);
-      const { level: before } = await previewing({ ...invocation, options }, ({ route }) =>
+      const { level: before } = await previewing(invocation, ({ route }) =>
         route.call({}, (wait) => route.parts.reads.outcomes([], wait)),
       );
       const { to = LEVEL_NEWEST } = options;
@@ -375,7 +375,7 @@ function upgradeCommand(io: Io): Command {
         return { ...json, applied, ...(texts.length > 0 && { warnings: texts }) };
       };
       const down = (options.without ?? []).map((id) => `note: replica ${id} must be restarted with this release\n`);
-      await submitChange(invocation, options, {
+      await submitChange(invocation, {
         change: { type: "upgrade", to },
         manner: "confirmed",
         preview: (draft) => ({ text: `level ${before} -> ${to}\n${down.join("")}`, json: jsonOf(draft, false) }),

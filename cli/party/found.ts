@@ -220,9 +220,6 @@ function gatherParties(directory: string, files: readonly string[]): Gathered {
 }
 
 function partiesIn(directory: string): Party[] {
-  const parties: Party[] = [];
-  for (const name of readdirSync(directory)) {
-    if (name.endsWith(PARTY_FILE_SUFFIX)) parties.push(readParty(join(directory, name)));
-  }
-  return parties;
+  const names = readdirSync(directory).filter((name) => name.endsWith(PARTY_FILE_SUFFIX));
+  return names.map((name) => readParty(join(directory, name)));
 }

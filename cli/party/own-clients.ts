@@ -11,7 +11,6 @@ import { type BytesKv, networkOf, withKv } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
 import type { Invocation } from "../proposal/connection.ts";
 import { clientsMeant } from "../proposal/keys.ts";
-import type { ProposeOptions } from "../proposal/options.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeErr } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
@@ -20,12 +19,8 @@ import { administratorFiles } from "../view/administrators.ts";
 const NO_MAIN_CLIENT = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED", "LEVEL_TOO_LOW"];
 
 /** Returns the ids of the revoked clients, or null if the caller should revoke them with administrator keys instead. */
-export async function revokeOwnClient(
-  invocation: Invocation,
-  options: ProposeOptions,
-  word: string,
-): Promise<string[] | null> {
-  const { io, globals, cluster } = invocation;
+export async function revokeOwnClient(invocation: Invocation, word: string): Promise<string[] | null> {
+  const { io, globals, cluster, options } = invocation;
   if (options.propose || options.signOnly !== undefined || options.adminKey) return null;
   if (administratorFiles(cluster, undefined) && (await knownView(cluster)).administratorThreshold === 1) return null;
   const me = await readOwnClient(invocation).catch((error: unknown) => {

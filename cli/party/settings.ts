@@ -13,9 +13,10 @@ import {
   reachableOf,
   replicasFor,
 } from "../../protocol/ordering/view.ts";
+import type { Accepted } from "../snapshot/foundable.ts";
 import { usageError } from "../terminal/exit.ts";
 
-export interface FoundOptions {
+export interface FoundOptions extends Accepted {
   readonly dir: string;
   readonly threshold?: number;
   readonly clients?: CharterSettings["clients"];
@@ -31,10 +32,6 @@ export interface FoundOptions {
   readonly signedRequests?: true;
   readonly fromSnapshot?: string;
   readonly keep?: true;
-  readonly unproven?: true;
-  readonly stale?: true;
-  readonly leasedKeys?: "skip";
-  readonly formerView?: true;
   readonly dropClient?: readonly string[];
   readonly mirrored?: readonly string[];
 }

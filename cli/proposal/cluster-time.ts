@@ -3,14 +3,14 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { writeErr } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { governed, type Invocation } from "./connection.ts";
-import type { ProposeOptions } from "./options.ts";
 
 /** Enough for a handshake between continents. */
 const OFFLINE_MS = 2_000;
 
 /** `--sign-only` also works offline: without a quick answer, it uses this machine's clock. */
-export async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: ProposeOptions): Promise<number> {
+export async function clusterTimeMs(invocation: Invocation): Promise<number> {
   const { globals } = invocation;
+  const { adminKey, signOnly } = invocation.options;
   const caller = signOnly === undefined ? invocation : { ...invocation, globals: { ...globals, timeout: OFFLINE_MS } };
   try {
     return await governed(caller, { keys: await administratorsOf(caller, adminKey), signs: true }, ({ nowMs }) =>

@@ -2,18 +2,18 @@
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Command as Parsed } from "commander";
+import type { Command } from "commander";
 import type { Governance } from "../../admin/governance.ts";
 import { askerOf } from "../../admin/members/admin-port.ts";
 import type { AdministratorKey } from "../../admin/signers/signer.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
-import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { viewStoreOf } from "../../client/files/known-cluster.ts";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { networkOf } from "../cluster/session.ts";
-import { chooseCluster, DEFAULT_TIMEOUT_MS, type Globals, globalsAndFormat } from "../input/globals.ts";
+import { chooseCluster, DEFAULT_TIMEOUT_MS, globalsAndFormat } from "../input/globals.ts";
 import { type Caller, withConnection } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 import type { Format, Io } from "../terminal/io.ts";
@@ -21,17 +21,11 @@ import { administratorFiles } from "../view/administrators.ts";
 import { anyPortOf } from "../view/levels.ts";
 import type { ProposeOptions } from "./options.ts";
 
-export interface Invocation {
-  readonly io: Io;
-  readonly globals: Globals;
-  readonly cluster: ClusterChoice;
+export interface Invocation extends Caller {
   readonly format: Format;
+  readonly options: ProposeOptions;
   /** Set by `--values`. */
   readonly values?: true | undefined;
-}
-
-export interface Command extends Invocation {
-  readonly options: ProposeOptions;
 }
 
 export const READER_KEY_OPTION = [
@@ -39,9 +33,10 @@ export const READER_KEY_OPTION = [
   "an administrator's key file (default: --identity, else admin.key or client.key next to the cluster file)",
 ] as const;
 
-export function invocationOf(io: Io, command: Parsed, formats: readonly Format[] = ["simple", "json"]): Invocation {
+export function invocationOf(io: Io, command: Command, formats: readonly Format[] = ["simple", "json"]): Invocation {
   const { globals, format } = globalsAndFormat(command, formats);
-  return { io, globals, format, cluster: chooseCluster(globals), values: command.opts<ProposeOptions>().values };
+  const options = command.opts<ProposeOptions>();
+  return { io, globals, format, cluster: chooseCluster(globals), options, values: options.values };
 }
 
 /** All `keys` vote. With `signs`, they must be administrators'. */
@@ -70,8 +65,8 @@ export async function governed<T>(
 }
 
 /** Like `reading`, for a command that otherwise signs: it prefers the same keys. */
-export function previewing<T>(command: Command, use: (governance: Governance) => Promise<T>): Promise<T> {
-  return reading(command, { adminKey: administratorFiles(command.cluster, command.options.adminKey) }, use);
+export function previewing<T>(command: Invocation, use: (governance: Governance) => Promise<T>): Promise<T> {
+  return reading(command, use, administratorFiles(command.cluster, command.options.adminKey));
 }
 
 /**
@@ -80,8 +75,8 @@ export function previewing<T>(command: Command, use: (governance: Governance) =>
  */
 export async function reading<T>(
   invocation: Invocation,
-  { adminKey }: { readonly adminKey?: readonly string[] | undefined },
   use: (governance: Governance) => Promise<T>,
+  adminKey = invocation.options.adminKey,
 ): Promise<T> {
   const at = (name: string): string => join(dirname(invocation.cluster.path), name);
   // A public key connects with client.key too, and explains a refusal.

@@ -9,7 +9,7 @@ import { ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
-import { type Command, previewing } from "./connection.ts";
+import { type Invocation, previewing } from "./connection.ts";
 import { linesText, type Outcome, warningsText } from "./text.ts";
 import { hidesValues, jsonFor } from "./values.ts";
 
@@ -24,12 +24,12 @@ export interface Words {
 }
 
 /** A refusal names its own reasons. */
-export function findingsText({ options }: Command, { review }: Draft): string {
+export function findingsText({ options }: Invocation, { review }: Draft): string {
   return linesText(findingLines({ ...review, risks: options.force ? review.risks : [], refusals: [] }));
 }
 
 export async function withDialogue<T>(
-  command: Command,
+  command: Invocation,
   { screen, asks = () => true, question, otherwise }: Words,
   run: (options: SignOptions) => Promise<T>,
 ): Promise<T> {
@@ -66,7 +66,7 @@ export async function withDialogue<T>(
 }
 
 /** The review of `--dry-run`, which needs no administrator's key. */
-export function previewDraft(command: Command, change: ChangeSource): Promise<Draft> {
+export function previewDraft(command: Invocation, change: ChangeSource): Promise<Draft> {
   const { note, validFor: validMs, without } = command.options;
   return previewing(command, async ({ route }) => {
     const draft = await route.call({}, (wait) => route.build(change, { ...wait, note, validMs }));
@@ -75,7 +75,7 @@ export function previewDraft(command: Command, change: ChangeSource): Promise<Dr
   });
 }
 
-export async function printDryRun(command: Command, { text, json }: Outcome): Promise<void> {
+export async function printDryRun(command: Invocation, { text, json }: Outcome): Promise<void> {
   if (command.format === "json") await writeOut(command.io, `${jsonFor(command, json)}\n`);
   else writeReport(command.io, "stdout", text);
 }

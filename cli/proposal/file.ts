@@ -19,7 +19,7 @@ import { outputName, readInput, writeOutput } from "../input/piped-files.ts";
 import { APPROVE } from "../terminal/ask.ts";
 import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import type { Command } from "./connection.ts";
+import type { Invocation } from "./connection.ts";
 import { printDryRun, withDialogue } from "./dialogue.ts";
 import { readProvenNames } from "./name-proofs.ts";
 import { linesText, screenText } from "./text.ts";
@@ -38,7 +38,7 @@ const UNKNOWN = "warning: later renamings, later views and other proposals canno
 const UNCHECKED = "warning: the members' releases cannot be checked offline; kv proposal import checks them";
 const NOT_ASKED = "warning: cannot check offline which members are running; kv proposal import checks this";
 
-export async function signProposalFile(command: Command, path: string, bytes: Uint8Array): Promise<void> {
+export async function signProposalFile(command: Invocation, path: string, bytes: Uint8Array): Promise<void> {
   const { io, format, options } = command;
   let file = readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(command.cluster) });
   const { proposal, chain, names: claimed } = file;

@@ -34,8 +34,5 @@ export function proposes(options: JointOptions & { readonly receipt?: string }):
 export function submitJoint(io: Io, command: Command, change: JointChange): Promise<void> {
   const options = command.opts<JointOptions>();
   const whole = change.type === "compact" ? change : { compare: options.compare, ...change };
-  return submitChange(invocationOf(io, command), options, {
-    change: whole,
-    manner: io.stdin.isTTY ? "confirmed" : "shown",
-  });
+  return submitChange(invocationOf(io, command), { change: whole, manner: io.stdin.isTTY ? "confirmed" : "shown" });
 }

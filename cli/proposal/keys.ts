@@ -8,6 +8,12 @@ import { usageError } from "../terminal/exit.ts";
 export const WHOLE_KEY = /^[0-9a-f]{64}$/;
 const BEGINNING = /^[0-9a-f]{8,63}$/;
 
+export interface Candidates {
+  readonly keys: readonly string[];
+  readonly names: ReadonlyMap<string, string>;
+  readonly what: string;
+}
+
 export function mayName(word: string): boolean {
   return isName(word) || BEGINNING.test(word);
 }
@@ -16,10 +22,7 @@ export function mayName(word: string): boolean {
  * Never guesses: a name can belong to several keys, and can look like the digits of another.
  * @throws CommandExit (usage)
  */
-export function keyMeant(
-  word: string,
-  among: { readonly keys: readonly string[]; readonly names: ReadonlyMap<string, string>; readonly what: string },
-): string {
+export function keyMeant(word: string, among: Candidates): string {
   const { keys, names, what } = among;
   const fits = (key: string): boolean => names.get(key) === word || (BEGINNING.test(word) && key.startsWith(word));
   const [first, ...others] = [...new Set(keys.filter(fits))];
@@ -33,7 +36,7 @@ export function keyMeant(
 }
 
 /** Like `keyMeant`, but a party's name means all clients with exactly that name. @throws CommandExit (usage) */
-export function clientsMeant(word: string, among: Parameters<typeof keyMeant>[1]): string[] {
+export function clientsMeant(word: string, among: Candidates): string[] {
   if (among.keys.includes(word)) return [word];
   const named = among.keys.filter((key) => among.names.get(key) === word);
   return named.length > 1 && isPartyName(word) && !BEGINNING.test(word) ? named : [keyMeant(word, among)];

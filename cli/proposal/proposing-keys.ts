@@ -6,13 +6,16 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { connectingKey } from "../signers/connecting.ts";
 import { writeErr } from "../terminal/io.ts";
 import { administratorFiles, administratorsOf } from "../view/administrators.ts";
-import { type Command, governed } from "./connection.ts";
+import { governed, type Invocation } from "./connection.ts";
 
 /** The errors that show that there is no usable client. Any other must not lead to a vote by admin.key. */
 const NO_CLIENT = /^(?:KEY_FILE_|REFUSED$|NOT_PERMITTED$)/;
 
 /** `--admin-key`; else `--identity` if it may propose; else admin.key; else client.key if it may propose. */
-export async function proposingKeys(command: Command, { isWrite = true } = {}): Promise<readonly AdministratorKey[]> {
+export async function proposingKeys(
+  command: Invocation,
+  { isWrite = true } = {},
+): Promise<readonly AdministratorKey[]> {
   const { adminKey } = command.options;
   const hasAdministrator = administratorFiles(command.cluster, adminKey) !== undefined;
   // Only writes are a client's business.
@@ -29,7 +32,7 @@ export async function proposingKeys(command: Command, { isWrite = true } = {}): 
 }
 
 /** A named key that is expired, revoked or mistyped must not turn a pipeline's push into a vote. */
-async function proposingClient(command: Command, isNamed: boolean): Promise<AdministratorKey | null> {
+async function proposingClient(command: Invocation, isNamed: boolean): Promise<AdministratorKey | null> {
   try {
     const key = await connectingKey(command, []);
     const found = await governed(command, { keys: [key] }, ({ route }) =>

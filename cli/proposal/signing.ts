@@ -21,7 +21,7 @@ import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { SIGN_ONLY_VALID_MS, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { clusterTimeMs } from "./cluster-time.ts";
-import { type Command, governed } from "./connection.ts";
+import { governed, type Invocation } from "./connection.ts";
 import { findingsText, previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { type Outcome, ownCommand, printResult, screenText } from "./text.ts";
 
@@ -38,7 +38,7 @@ export interface Submission {
   readonly outcome?: (applied: Applied, route: Route) => Outcome | Promise<Outcome>;
 }
 
-function reviewText(command: Command, { review }: Draft, validity: boolean): string {
+function reviewText(command: Invocation, { review }: Draft, validity: boolean): string {
   const fieldsOf = (shown: Review): string[] => [
     ...effectLines(shown),
     ...(validity ? [validityText(shown)] : []),
@@ -51,7 +51,7 @@ function stepsJson({ review: { steps, effects, warnings, risks } }: Draft, appli
   return { applied, steps, effects, ...(risks.length + warnings.length > 0 && { warnings: [...risks, ...warnings] }) };
 }
 
-export async function signChange(command: Command, submission: Submission): Promise<void> {
+export async function signChange(command: Invocation, submission: Submission): Promise<void> {
   const { change, rereads, manner, preview, outcome } = submission;
   const { adminKey, dryRun, signOnly, validFor: validMs = SIGN_ONLY_VALID_MS } = command.options;
   const fullScreen = (draft: Draft): string => (preview?.(draft).text ?? "") + reviewText(command, draft, false);
@@ -75,7 +75,7 @@ export async function signChange(command: Command, submission: Submission): Prom
     areAdministrators(chain.newest, keys)
   ) {
     // So an offline key can begin a change. The next signer sees the online review.
-    const nowMs = await clusterTimeMs(command, command.options);
+    const nowMs = await clusterTimeMs(command);
     const draft = routineDraft(nodeCrypto, change, { chain, nowMs, highest: 0 }, { validMs });
     await withDialogue(command, words, (options) => consent(draft, options));
     return await writeSteps(command, signOnly, draft.view, await signSteps(nodeCrypto, draft, { keys }));
@@ -97,7 +97,7 @@ export async function signChange(command: Command, submission: Submission): Prom
 
 /** `kv sign` for a file of `--sign-only`. The last signature applies the change. */
 export async function signStepsFile(
-  command: Command,
+  command: Invocation,
   path: string,
   earlier: readonly SignedStatement[],
 ): Promise<void> {
@@ -124,7 +124,7 @@ export async function signStepsFile(
 }
 
 function writeSteps(
-  { io, globals }: Command,
+  { io, globals }: Invocation,
   path: string,
   view: View,
   signed: readonly SignedStatement[],

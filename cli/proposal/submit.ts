@@ -4,15 +4,10 @@
  */
 
 import type { Invocation } from "./connection.ts";
-import type { ProposeOptions } from "./options.ts";
 import type { Submission } from "./signing.ts";
 
-export async function submitChange(
-  invocation: Invocation,
-  options: ProposeOptions,
-  submission: Submission,
-): Promise<void> {
-  const command = { ...invocation, options };
-  if (options.propose) return await (await import("./voting.ts")).proposeChange(command, submission.change);
-  await (await import("./signing.ts")).signChange(command, submission);
+export async function submitChange(invocation: Invocation, submission: Submission): Promise<void> {
+  if (invocation.options.propose)
+    return await (await import("./voting.ts")).proposeChange(invocation, submission.change);
+  await (await import("./signing.ts")).signChange(invocation, submission);
 }

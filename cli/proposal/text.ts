@@ -11,7 +11,7 @@ import { changeLines, screenLines } from "../../admin/review/screen.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { writeOut, writeVerbatim } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";
-import type { Command, Invocation } from "./connection.ts";
+import type { Invocation } from "./connection.ts";
 import { HIDDEN_VALUES, hidesValues, jsonFor, reviewFor } from "./values.ts";
 
 export const linesText = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
@@ -25,7 +25,7 @@ export const warningsText = (warnings: readonly Finding[]): string =>
  * are lines that belong to the screen. A command without `--steps` names another one in `showsFields`.
  */
 export function screenText(
-  command: Pick<Command, "io" | "values"> & { readonly options: Pick<Command["options"], "steps" | "dryRun"> },
+  command: Pick<Invocation, "io" | "values"> & { readonly options: Pick<Invocation["options"], "steps" | "dryRun"> },
   whole: Review,
   { fieldsOf = reviewLines, above = [`proposal ${whole.id}`], validity = true, showsFields = "--steps" } = {},
 ): string {

@@ -21,7 +21,7 @@ import { APPROVE } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import { type Command, governed, reading } from "./connection.ts";
+import { governed, type Invocation, reading } from "./connection.ts";
 import { previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { signedFileBytes } from "./file.ts";
 import { proposingKeys } from "./proposing-keys.ts";
@@ -29,7 +29,7 @@ import { ownCommand, printState, screenText, shortId } from "./text.ts";
 
 /** Runs one call of the route, and prints where the proposal stands. */
 async function vote(
-  command: Command,
+  command: Invocation,
   route: Route,
   words: Words,
   run: (options: BallotOptions) => Promise<ProposalInfo>,
@@ -61,7 +61,7 @@ async function vote(
 const RESUMABLE = ["OWN_REVOCATION", "STOPS_CLUSTER", "STRANDS_CLUSTER"];
 
 /** Without a terminal, confirmation is needed only for a serious change that takes effect at once. */
-export async function proposeChange(command: Command, change: ChangeSource): Promise<void> {
+export async function proposeChange(command: Invocation, change: ChangeSource): Promise<void> {
   if (command.options.dryRun) {
     const { review } = await previewDraft(command, change);
     return await printDryRun(command, { text: screenText(command, review), json: { review } });
@@ -71,7 +71,7 @@ export async function proposeChange(command: Command, change: ChangeSource): Pro
 }
 
 /** Like `proposeChange`, on an open connection and without a dry run. */
-export function proposeOn(command: Command, route: Route, change: ChangeSource): Promise<ProposalInfo> {
+export function proposeOn(command: Invocation, route: Route, change: ChangeSource): Promise<ProposalInfo> {
   const approves = route.voters.some(({ signKey }) => administers(route.view, signKey));
   const words: Words = {
     screen: ({ review }) => screenText(command, review),
@@ -86,7 +86,7 @@ export function proposeOn(command: Command, route: Route, change: ChangeSource):
   );
 }
 
-export async function approveProposal(command: Command, id: string): Promise<void> {
+export async function approveProposal(command: Invocation, id: string): Promise<void> {
   const { yes, force, adminKey } = command.options;
   if (yes && id.length !== 64) {
     const why = "because an attacker can create two proposals whose ids start with the same digits";
@@ -103,21 +103,21 @@ export async function approveProposal(command: Command, id: string): Promise<voi
   );
 }
 
-export async function withdrawProposal(command: Command, id: string): Promise<void> {
+export async function withdrawProposal(command: Invocation, id: string): Promise<void> {
   const keys = await proposingKeys(command);
   await printState(command, await governed(command, { keys }, (governance) => governance.withdraw(id)));
 }
 
 /** The approvers have consented already. */
-export async function finishProposal(command: Command, id: string): Promise<void> {
-  await reading(command, command.options, ({ route }) =>
+export async function finishProposal(command: Invocation, id: string): Promise<void> {
+  await reading(command, ({ route }) =>
     vote(command, route, { screen: () => "" }, async (options) =>
       finishTally(route, await findProposal(route, id, options), options),
     ),
   );
 }
 
-export async function importProposal(command: Command, name: string): Promise<void> {
+export async function importProposal(command: Invocation, name: string): Promise<void> {
   const bytes = signedFileBytes(name);
   // A damaged file is named as such, also while the cluster is unreachable.
   readProposalFile(nodeCrypto, bytes, { name, chain: await knownChain(command.cluster) });
@@ -132,7 +132,7 @@ export async function importProposal(command: Command, name: string): Promise<vo
     question: "submit the approvals in the file?",
     otherwise: () => "if every signer of the file agrees with this review, add --yes",
   };
-  await reading(command, command.options, ({ route }) =>
+  await reading(command, ({ route }) =>
     vote(command, route, words, (options) => importFile(route, { bytes, name }, options)),
   );
 }

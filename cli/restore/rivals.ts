@@ -2,6 +2,7 @@
  * Proposes a deploy, and deals with the earlier proposals that would make the prefix differ from the file: it withdraws
  * the key's own, and names the others.
  */
+
 import { isOpen } from "../../admin/ballots/progress.ts";
 import { Survey } from "../../admin/ballots/survey.ts";
 import type { Tally } from "../../admin/ballots/tally.ts";
@@ -15,7 +16,7 @@ import { SINCE } from "../../protocol/base/levels.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { staysUnder } from "../../protocol/governance/proposers.ts";
 import { overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
-import { type Command, governed } from "../proposal/connection.ts";
+import { governed, type Invocation } from "../proposal/connection.ts";
 import { proposingKeys } from "../proposal/proposing-keys.ts";
 import { shortId } from "../proposal/text.ts";
 import { proposeOn } from "../proposal/voting.ts";
@@ -29,7 +30,11 @@ interface Deploy {
 }
 
 /** `wanted` is null if the prefix equals the file. */
-export async function proposeDeploy(command: Command, prefix: Uint8Array, wanted: JointChange | null): Promise<void> {
+export async function proposeDeploy(
+  command: Invocation,
+  prefix: Uint8Array,
+  wanted: JointChange | null,
+): Promise<void> {
   const reusing = { ...command, options: { ...command.options, reuses: true } };
   await governed(command, { keys: await proposingKeys(command) }, async ({ route }) => {
     const survey = await route.call({}, (wait) => Survey.take(route.parts, wait));
@@ -56,7 +61,7 @@ function hasWithdrawn({ voters }: Route, { withdrawals }: Tally): boolean {
   return withdrawals.some(({ administrator }) => voters.some(({ signKey }) => hex(signKey) === hex(administrator)));
 }
 
-function warnOfRivals({ io }: Command, open: readonly Tally[], { prefix, wanted }: Deploy): void {
+function warnOfRivals({ io }: Invocation, open: readonly Tally[], { prefix, wanted }: Deploy): void {
   const own = wanted && hex(jointStep(wanted).body);
   const isRival = (step: Step): boolean =>
     hex(step.body) !== own &&

@@ -12,18 +12,15 @@ import { readLimited } from "../../platform/read-limited.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
-import type { Globals } from "../input/globals.ts";
-import { type Io, writeErr } from "../terminal/io.ts";
+import { writeErr } from "../terminal/io.ts";
 import { counted } from "../terminal/text.ts";
+import type { Caller } from "./connecting.ts";
 
 /** Takes the place of admin.key in a party's directory. */
 export const ADMIN_PUBLIC_FILE = "admin.pub";
 const SIGN_TIMEOUT_MS = 120_000;
 
-interface User {
-  readonly globals: Globals;
-  readonly io: Io;
-}
+type User = Pick<Caller, "globals" | "io">;
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID */
 export async function readAdministratorKey(

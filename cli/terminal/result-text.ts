@@ -1,5 +1,5 @@
 /** The results of reads and writes of keys, in each output format. */
-import type { Appended, Deleted, DeletedRange, Swap } from "../../client/base/kv-types.ts";
+import type { Appended, Deleted, DeletedRange, Entry, KeyEntry, Swap } from "../../client/base/kv-types.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import type { Format } from "./io.ts";
 import { type ShownStamp, STAMP_HEADINGS, stampCells, stampFields } from "./stamp-text.ts";
@@ -17,6 +17,10 @@ export interface ShownEntry extends ShownStamp {
   readonly leaseUnknown?: true;
   readonly owner?: string | null;
   readonly timeLeftMs?: number | null;
+}
+
+export function shownEntry(entry: KeyEntry | Entry<Uint8Array>): ShownEntry {
+  return { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
 }
 
 /** The optional columns of an entry. */

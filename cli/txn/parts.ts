@@ -10,8 +10,9 @@
  * }
  * ```
  */
+
 import { InvalidArgumentError } from "commander";
-import type { ExpiryOptions, Key } from "../../client/base/kv-types.ts";
+import type { ExactBounds, ExpiryOptions } from "../../client/base/kv-types.ts";
 import { checkEntryPrefix } from "../../client/commands/derived-writes.ts";
 import type { Condition, NestedTxn, Operation, Relation } from "../../client/commands/txn-types.ts";
 import { compare, op } from "../../client/kv/operations.ts";
@@ -171,13 +172,7 @@ function keyIn(fields: Fields): Uint8Array {
   return checkKey(part(fields, "key"));
 }
 
-interface BytesBounds {
-  readonly prefix?: Key;
-  readonly from?: Key;
-  readonly to?: Key;
-}
-
-function boundsIn(fields: Fields): BytesBounds {
+function boundsIn(fields: Fields): ExactBounds {
   if (has(fields, "prefix") && (has(fields, "from") || has(fields, "to"))) {
     throw new LineError("specify either a prefix, or from and to");
   }
@@ -187,7 +182,7 @@ function boundsIn(fields: Fields): BytesBounds {
   return { ...bound("prefix"), ...bound("from"), ...bound("to") };
 }
 
-function rangeIn(fields: Fields): BytesBounds {
+function rangeIn(fields: Fields): ExactBounds {
   const bounds = boundsIn(fields);
   if (Object.keys(bounds).length === 0) throw new LineError("a condition needs a key or a range");
   return bounds;

@@ -1,4 +1,5 @@
 /** The output of `kv txn`. In JSON, each operation's result looks like the output of the command of the same name. */
+
 import type {
   Appended,
   Deleted,
@@ -18,6 +19,7 @@ import {
   entryJson,
   incrementedText,
   type ShownEntry,
+  shownEntry,
   writtenText,
 } from "../terminal/result-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
@@ -83,10 +85,6 @@ const keyIn = (operation: Operation<Value>): Uint8Array => {
   return typeof key === "string" ? utf8(key) : key;
 };
 
-function shown(entry: KeyEntry | Entry<Value>): ShownEntry {
-  return { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
-}
-
 function committedJson(txn: NestedTxn<Value>, committed: Committed): string {
   const { succeeded, revision, results } = committed;
   const shownResults =
@@ -106,11 +104,11 @@ function resultJson([operation, result]: Pair, at: bigint): string {
   if (isAppended(result)) return String(appendedOutput("json", result)).trimEnd();
   if ("succeeded" in result) return committedJson(operation as NestedTxn<Value>, result);
   if ("entries" in result) {
-    const entries = result.entries.map((entry) => entryJson(shown(entry)));
+    const entries = result.entries.map((entry) => entryJson(shownEntry(entry)));
     return `{"entries":[${entries.join(",")}],"more":${result.continuation !== null}}`;
   }
   if ("count" in result) return JSON.stringify({ count: result.count, more: result.more });
-  if ("keyBytes" in result) return entryJson(shown(result));
+  if ("keyBytes" in result) return entryJson(shownEntry(result));
   const key = keyIn(operation);
   if (!("deleted" in result)) return writtenText("json", { key, ...result }).trimEnd();
   const { deleted, revision } = result;
@@ -135,11 +133,11 @@ function resultRows([operation, result]: Pair, at: bigint): string[][] {
   if (isAppended(result)) return [[type, printable(result.keyBytes), String(result.revision)]];
   if ("succeeded" in result) return rowsOf(operation as NestedTxn<Value>, result);
   if ("entries" in result) {
-    const rows = result.entries.map((entry) => entryRow("range", shown(entry)));
+    const rows = result.entries.map((entry) => entryRow("range", shownEntry(entry)));
     return result.continuation === null ? rows : [...rows, ["range", "", "", "there are more entries"]];
   }
   if ("count" in result) return [[type, "", "", `${result.count}${result.more ? " or more" : ""}`]];
-  if ("keyBytes" in result) return [entryRow(type, shown(result))];
+  if ("keyBytes" in result) return [entryRow(type, shownEntry(result))];
   const revision = String(result.revision);
   if (!("deleted" in result)) return [[type, key, revision]];
   const { deleted } = result;

@@ -1,6 +1,7 @@
 /** Clients' rights as the cluster reports them, and the steps that revoke a client or name a key. */
+
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
+import { assertNever, invalidArgument } from "../../protocol/base/errors.ts";
 import { isName, JOINT_WRITER_ID, NAME_RULE } from "../../protocol/governance/names.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { Rule } from "../../protocol/governance/rule-forms.ts";
@@ -80,7 +81,7 @@ export function clientRightsOf(client: ListedClient, nowMs: number): ClientRight
 /** @throws QuorateError INVALID_ARGUMENT */
 export function clientIdIn(digits: string): Uint8Array {
   if (/^[0-9a-f]{64}$/.test(digits)) return fromHex(digits);
-  throw new QuorateError("INVALID_ARGUMENT", "a client id must be 64 hexadecimal digits; see kv client list");
+  throw invalidArgument("a client id must be 64 hexadecimal digits; see kv client list");
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
@@ -91,13 +92,10 @@ export function revocationStep(id: string): Step {
 /** @throws QuorateError INVALID_ARGUMENT */
 export function nameStep({ key, name }: { readonly key: string; readonly name: string }): Step {
   if (!/^[0-9a-f]{64}$/.test(key)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      "the key to name must be a signing key or a client id of 64 hexadecimal digits",
-    );
+    throw invalidArgument("the key to name must be a signing key or a client id of 64 hexadecimal digits");
   }
   const fault = namingFault(key, name);
-  if (fault !== null) throw new QuorateError("INVALID_ARGUMENT", fault);
+  if (fault !== null) throw invalidArgument(fault);
   return encodeStep("name", { key: fromHex(key), name });
 }
 

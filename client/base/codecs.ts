@@ -1,7 +1,7 @@
 /** Codecs for values. They throw on invalid bytes, and never replace them. */
 
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { optionsOf, Signature } from "./entrance.ts";
 import { findDropped, findLoss } from "./json-loss.ts";
 import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
@@ -46,10 +46,7 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
 /** @throws QuorateError INVALID_ARGUMENT for a lone surrogate, which UTF-8 cannot hold */
 export function textBytes(text: string, what: string): Uint8Array {
   if (LONE_SURROGATE.test(text)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `${what} contains half of a surrogate pair, which is not valid text; pass bytes instead`,
-    );
+    throw invalidArgument(`${what} contains half of a surrogate pair, which is not valid text; pass bytes instead`);
   }
   return utf8Bytes(text);
 }
@@ -59,10 +56,7 @@ export const utf8: Codec<string> = {
   name: "utf8",
   encode(value) {
     if (typeof value !== "string") {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        `the value must be a string, not ${typeof value}; choose another codec`,
-      );
+      throw invalidArgument(`the value must be a string, not ${typeof value}; choose another codec`);
     }
     return textBytes(value, "the value");
   },
@@ -79,10 +73,7 @@ export const bytes: Codec<Uint8Array> = {
   name: "bytes",
   encode(value) {
     if (!isBytes(value)) {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        `the value must be a Uint8Array, not ${typeof value}; choose another codec`,
-      );
+      throw invalidArgument(`the value must be a Uint8Array, not ${typeof value}; choose another codec`);
     }
     return value;
   },
@@ -119,7 +110,7 @@ export function json<T>(
     if ("then" in result) {
       // Zod also returns a promise if a transform throws.
       result.then(undefined, () => {});
-      throw new QuorateError("INVALID_ARGUMENT", "the schema is asynchronous; use a synchronous one");
+      throw invalidArgument("the schema is asynchronous; use a synchronous one");
     }
     if (result.issues) {
       const { message = "invalid", path } = result.issues[0] ?? {};
@@ -148,7 +139,7 @@ export function json<T>(
       const dropped = findDropped(value, kept);
       if (dropped) {
         const todo = "remove it, let the schema keep it, or set checkRoundTrip to false";
-        throw new QuorateError("INVALID_ARGUMENT", `the schema would drop ${placeOf(dropped)}; ${todo}`);
+        throw invalidArgument(`the schema would drop ${placeOf(dropped)}; ${todo}`);
       }
     }
     return utf8Bytes(text);
@@ -204,10 +195,7 @@ function jsonOf(given: unknown, stored?: string): string {
   const loss = findLoss(value);
   if (text !== undefined && loss === null) return text;
   const todo = loss?.what.endsWith("Promise") ? "await it first" : "convert it first, or use another codec";
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `${placeOf(loss?.path)} is ${loss?.what}, which JSON cannot hold; ${todo}`,
-  );
+  throw invalidArgument(`${placeOf(loss?.path)} is ${loss?.what}, which JSON cannot hold; ${todo}`);
 }
 
 /** A step of a schema's path may be an object with a `key`. */
@@ -225,12 +213,12 @@ const builtIn = new WeakSet<object>([utf8, bytes]);
 /** Encodes a value that will be stored. @throws QuorateError INVALID_ARGUMENT */
 export function storedBytes<T>(codec: Codec<T>, value: T): Uint8Array {
   if (typeof value === "object" && value !== null && "then" in value && typeof value.then === "function")
-    throw new QuorateError("INVALID_ARGUMENT", "the value is a promise; await it first");
+    throw invalidArgument("the value is a promise; await it first");
   const stored = codec.encode(value);
   if (builtIn.has(codec)) return stored;
   // JavaScript programs also return other arrays of bytes.
   if (typeof stored !== "object" || typeof stored?.length !== "number")
-    throw new QuorateError("INVALID_ARGUMENT", "the codec's encode() must return a Uint8Array");
+    throw invalidArgument("the codec's encode() must return a Uint8Array");
   // A copy, because a codec may reuse its buffer.
   const kept = new Uint8Array(stored);
   if (codec.checkRoundTrip) checkRoundTrip(codec, value, kept);
@@ -268,7 +256,7 @@ function readBack<T>(decode: () => T): T {
 
 function changesAgain(who: "schema" | "codec"): QuorateError {
   const message = `the ${who} would change the value again on each round trip; use a codec whose encode() reverses its decode(), or set checkRoundTrip to false`;
-  return new QuorateError("INVALID_ARGUMENT", message);
+  return invalidArgument(message);
 }
 
 function reasonOf(error: unknown): string {
