@@ -20,16 +20,15 @@ type Selection = Pick<ScanOptions, "prefix" | "from" | "to" | "consistency" | "r
 
 /** Like `Kv.range`, and needs no other rights. `writer` is null without `stamps`. @throws QuorateError */
 export async function* entriesWithLeases(kv: BytesKv, options: Selection): AsyncGenerator<LeasedEntry, undefined> {
-  const [{ bytes }, { Commands }, { systemClock }, { pageReader }, { Scope }, { stampOf }] = await Promise.all([
+  const [{ bytes }, { Commands }, { pageReader }, { Scope }, { stampOf }] = await Promise.all([
     import("../../client/base/codecs.ts"),
     import("../../client/commands/commands.ts"),
-    import("../../client/base/clock.ts"),
     import("../../client/commands/ranges.ts"),
     import("../../client/commands/scope.ts"),
     import("../../client/commands/stamps.ts"),
   ]);
   const { consistency = "linearizable" } = options;
-  const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency });
+  const commands = new Commands(kv.service, { consistency });
   // Only a read at an explicit revision returns leases.
   const revision = options.revision ?? (await newestRevision(kv, options));
   if (revision === 0n && options.revision === undefined) return;

@@ -5,7 +5,6 @@
 
 import { Governance } from "../../admin/governance.ts";
 import { realTransport } from "../../admin/members/network.ts";
-import { systemClock } from "../../client/base/clock.ts";
 import { quotedBytes } from "../../client/base/text.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -62,7 +61,6 @@ export class GovernanceAnswers {
       identity: this.#identity,
       crypto: nodeCrypto,
       transport: await realTransport(),
-      clock: systemClock(),
       timeoutMs: TIMEOUT_MS,
       views: viewStoreOf(this.#cluster),
     });

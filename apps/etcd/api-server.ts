@@ -4,6 +4,7 @@
  *
  * Its dependencies are large, so it is a separate bundle, loaded only by `kv etcd` and `kv import --from-etcd`.
  */
+
 import { once } from "node:events";
 import { createServer as createHttpServer, type Server } from "node:http";
 import { Http2ServerRequest, Http2ServerResponse, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
@@ -12,6 +13,7 @@ import { systemClock } from "../../client/base/clock.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { limitConnections } from "../../platform/connection-alarm.ts";
 import { shouldUpgradeCallback } from "../../platform/websocket-upgrade.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
 import type { MoveLeader } from "./administration.ts";
 import { type TlsFiles, tlsServer } from "./certificates.ts";
 import { grpcListener, isGrpc } from "./grpc.ts";
@@ -96,7 +98,8 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
   else await once(listener.listen(listen), "listening");
   // Node.js reports a failed accept here, and goes on listening.
   listener.on("error", () => undefined);
-  const address = isUnix ? listen.path : addressText(listener.address() as AddressInfo);
+  const bound = listener.address() as AddressInfo;
+  const address = isUnix ? listen.path : hostPort(bound.address, bound.port);
   const reports = new Reports(ask);
   const leader = new Leader(store, clock);
   const login = new Login(options.user);
@@ -148,10 +151,6 @@ function dispatcher(
       http1.emit("connection", socket);
       socket.resume();
     });
-}
-
-function addressText({ address, family, port }: AddressInfo): string {
-  return family === "IPv6" ? `[${address}]:${port}` : `${address}:${port}`;
 }
 
 /**

@@ -69,11 +69,7 @@ export class Store {
     this.#kv = kv;
     this.#clock = clock;
     this.#groups = new GroupCommit(clock, () => performance.eventLoopUtilization().active);
-    this.#commands = new Commands(kv.service, {
-      clock,
-      orderedReads: false,
-      consistency: "linearizable",
-    });
+    this.#commands = new Commands(kv.service, { clock });
     this.#clusterId = idOf(bytesOf(kv.view.cluster));
     this.memberId = idOf(fromHex(kv.clientId));
   }

@@ -3,7 +3,6 @@
  * (docs/internals/rules.md). The replicas' `Guard` needs their store, so it cannot run here;
  * `test/unit/cli/restore/preview.test.ts` compares the two.
  */
-import { systemClock } from "../../client/base/clock.ts";
 import { Commands } from "../../client/commands/commands.ts";
 import { type OwnerPolicy, readOwnerPolicy } from "../../client/commands/owners.ts";
 import { WriterNames } from "../../client/commands/stamps.ts";
@@ -60,7 +59,7 @@ export const UNJUDGED: Permissions = {
 };
 
 export async function permissionsOf(kv: BytesKv, changes: readonly Change[]): Promise<Permissions> {
-  const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency: "linearizable" });
+  const commands = new Commands(kv.service);
   const policy = await readOwnerPolicy(commands, {});
   const judge = new Judge(kv, policy, changes);
   const forbidden = new Map<Change, string>();

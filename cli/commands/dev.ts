@@ -123,11 +123,8 @@ async function refuseUnmirrored({ dir, mirrored }: DevOptions, view: View): Prom
 }
 
 /** @throws QuorateError PORT_IN_USE */
-async function refuseTakenPorts(
-  members: Parameters<typeof addressesOf>[0]["members"],
-  otherwise: string,
-): Promise<void> {
-  const taken = await firstTaken(addressesOf({ members }));
+async function refuseTakenPorts(members: Parameters<typeof addressesOf>[0], otherwise: string): Promise<void> {
+  const taken = await firstTaken(addressesOf(members));
   if (!taken) return;
   const { host, port, code } = taken;
   if (code !== "EADDRINUSE") {

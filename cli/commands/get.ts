@@ -191,14 +191,13 @@ async function deletePrefix(io: Io, command: Command, key: string | undefined): 
 
 /** `Kv.deletePrefix` with a progress line. Its parts are imported on use, so that they do not delay `kv --help`. */
 async function deleteWithProgress(io: Io, kv: BytesKv, prefix: Uint8Array): Promise<DeletedRange> {
-  const [{ bytes }, { Commands }, { systemClock }, ranges, { Scope }] = await Promise.all([
+  const [{ bytes }, { Commands }, ranges, { Scope }] = await Promise.all([
     import("../../client/base/codecs.ts"),
     import("../../client/commands/commands.ts"),
-    import("../../client/base/clock.ts"),
     import("../../client/commands/ranges.ts"),
     import("../../client/commands/scope.ts"),
   ]);
-  const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency: "linearizable" });
+  const commands = new Commands(kv.service);
   const progress = progressOn(io, { label: "deleted", unit: "keys" });
   const show = (count: number): void => progress.update(() => ({ count, share: null }));
   return await ranges.deletePrefix(commands, new Scope(bytes), prefix, {}, show).finally(progress.end);

@@ -15,7 +15,7 @@ import type { BytesKv } from "../cluster/session.ts";
 import { checkedRecord, type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
-import { NamedKeys } from "../terminal/named-keys.ts";
+import { NamedKeys, namedKeys } from "../terminal/named-keys.ts";
 import { progressOn } from "../terminal/progress.ts";
 import { counted, printable } from "../terminal/text.ts";
 import type { Arrival } from "./arrival.ts";
@@ -115,9 +115,9 @@ function checkV2Keys({ arrival, bounds }: Move, topLevel: readonly string[] | nu
     return name.startsWith(prefix) || prefix.startsWith(name);
   });
   if (keys?.length === 0) return;
-  const named = new NamedKeys();
-  for (const key of keys ?? []) named.add(utf8(key));
-  const found = keys ? `etcd's v2 store has ${named} at its top level` : "etcd's v2 store could not be listed";
+  const found = keys
+    ? `etcd's v2 store has ${namedKeys(keys.map(utf8))} at its top level`
+    : "etcd's v2 store could not be listed";
   const todo = "list them with ETCDCTL_API=2 etcdctl ls --recursive, and copy those that you need with kv put";
   omit(arrival, `${found}; v2 keys are neither copied nor compared, so ${todo}`);
 }

@@ -2,7 +2,6 @@
  * Copies each etcd lease with the same TTL and, if possible, the same id, so that its owner can keep renewing it
  * through `kv etcd`. The import renews the leases while it runs.
  */
-import { systemClock } from "../../client/base/clock.ts";
 import { refusal } from "../../client/base/results.ts";
 import { Commands } from "../../client/commands/commands.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
@@ -27,11 +26,7 @@ export class CopiedLeases {
   readonly #timer = setInterval(() => void this.#renew(1 / 3).catch(() => undefined), CHECK_MS);
 
   constructor(kv: BytesKv, secondsOf: (id: string) => Promise<number | null>) {
-    this.#commands = new Commands(kv.service, {
-      clock: systemClock(),
-      orderedReads: false,
-      consistency: "linearizable",
-    });
+    this.#commands = new Commands(kv.service);
     this.#secondsOf = secondsOf;
   }
 

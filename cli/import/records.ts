@@ -160,13 +160,11 @@ class PutWindow {
     if (unknown.outcome === "executed") return Promise.resolve(true);
     const { session, sequence } = unknown.requestId;
     const name = `${session}.${sequence}`;
-    let resolution = this.#resolutions.get(name);
-    if (!resolution) {
-      resolution = this.#resolve(unknown);
+    return this.#resolutions.getOrInsertComputed(name, () => {
+      const resolution = this.#resolve(unknown);
       resolution.catch(() => this.#resolutions.delete(name));
-      this.#resolutions.set(name, resolution);
-    }
-    return resolution;
+      return resolution;
+    });
   }
 
   async #resolve(unknown: UnknownOutcomeError): Promise<boolean> {

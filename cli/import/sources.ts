@@ -1,8 +1,8 @@
 /** Opens what `kv import` and `kv restore` read: a snapshot of this cluster, a file with records, or stdin. */
 
-import { closeSync, openSync, readSync } from "node:fs";
 import { deserialize, serialize } from "node:v8";
 import { requireHeapRoom } from "../../platform/heap-guard.ts";
+import { readLimited } from "../../platform/read-limited.ts";
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RESERVED_PREFIX } from "../../protocol/governance/rules.ts";
@@ -49,17 +49,13 @@ interface SourceOptions {
  * Needs no connection, and leaves stdin unread until the source is called.
  * @throws CommandExit (usage), QuorateError
  */
-export async function openSource(
-  io: Io,
-  globals: Globals,
-  file: string,
-  { prefix = "", formerView, check, refusesLeased = false }: SourceOptions,
-): Promise<Source> {
-  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased, check });
+export async function openSource(io: Io, globals: Globals, file: string, options: SourceOptions): Promise<Source> {
+  const { check, refusesLeased } = options;
+  if (isSnapshot(file)) return await openSnapshot(io, globals, file, options);
   const open = async (unread: ImportFile): Promise<Source> => {
     const input = await peeked(unread);
     if (latin1(input.begin).startsWith(SNAPSHOT_MAGIC))
-      return await openSnapshot(io, globals, { file, prefix, formerView, refusesLeased, check, pipe: input.stream });
+      return await openSnapshot(io, globals, file, options, input.stream);
     const all = await readerOf(input);
     const reader: Reader = refusesLeased ? (events) => refusingLeased(all(events), input.bytesTotal === null) : all;
     if (check && input.bytesTotal !== null) return await openChecked(file, reader, check);
@@ -91,9 +87,7 @@ async function openChecked(
   let etcdRevision = 0;
   let hasReserved = false;
   const check: FileEvents = {
-    allowEmptyValues: acceptance.allowEmptyValues,
-    keepsLeased: acceptance.keepsLeased,
-    ignoresLeases: acceptance.ignoresLeases,
+    ...acceptance,
     note() {},
     onEtcdRevision(revision) {
       etcdRevision = Math.max(etcdRevision, revision);
@@ -143,14 +137,9 @@ async function* heldWhileRisky(reader: Reader, events: FileEvents): AsyncGenerat
 async function openSnapshot(
   io: Io,
   globals: Globals,
-  {
-    file,
-    prefix = "",
-    formerView,
-    refusesLeased,
-    check,
-    pipe,
-  }: SourceOptions & { readonly file: string; readonly pipe?: ImportFile["stream"] },
+  file: string,
+  { prefix = "", formerView, refusesLeased, check }: SourceOptions,
+  pipe?: ImportFile["stream"],
 ): Promise<Source> {
   const known = await Promise.try(() => knownViews(chooseCluster(globals))).catch((error: unknown) => {
     if (!(error instanceof QuorateError) || error.code !== "CONFIG_MISSING") throw error;
@@ -193,17 +182,10 @@ async function* snapshotRecords(contents: VerifiedSnapshot["contents"], prefix: 
 }
 
 function isSnapshot(file: string): boolean {
-  let descriptor: number | undefined;
   try {
-    if (isStdin(file) || isPipe(file)) return false;
-    descriptor = openSync(file, "r");
-    const begin = new Uint8Array(SNAPSHOT_MAGIC.length);
-    readSync(descriptor, begin);
-    return latin1(begin) === SNAPSHOT_MAGIC;
+    return !isPipe(file) && latin1(readLimited(file, SNAPSHOT_MAGIC.length)).startsWith(SNAPSHOT_MAGIC);
   } catch {
     // `openFile` names the cause.
     return false;
-  } finally {
-    if (descriptor !== undefined) closeSync(descriptor);
   }
 }

@@ -7,7 +7,7 @@
 import { platform } from "node:os";
 import { join } from "node:path";
 import type { Changeable, Condition, LocalReplica } from "../../apps/console/index.ts";
-import { isExit, type ReplicaExit, type ReplicaProcess, siblingProgram, startReplica } from "./replica-process.ts";
+import { type ReplicaExit, type ReplicaProcess, siblingProgram, startReplica } from "./replica-process.ts";
 
 export interface LocalReplicasEvents {
   onReady(replica: number, process: ReplicaProcess, readyLine: string): void;
@@ -128,7 +128,7 @@ export class LocalReplicas implements Changeable {
       if (this.#slots.values().every(({ ended }) => ended)) this.#allEnded.resolve();
     });
     const outcome = await process.ready;
-    if (isExit(outcome)) return false;
+    if (typeof outcome !== "string") return false;
     if (!this.#stopping) this.#events.onReady(id, process, outcome);
     return true;
   }

@@ -3,11 +3,7 @@ import { createServer } from "node:net";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Address } from "../input/hosts.ts";
 
-export function addressesOf({
-  members,
-}: {
-  readonly members: readonly Omit<Member, "signKey" | "boxKey">[];
-}): Address[] {
+export function addressesOf(members: readonly Omit<Member, "signKey" | "boxKey">[]): Address[] {
   return members.flatMap(({ host, clientPort, peerPort, adminPort }) =>
     [clientPort, peerPort, adminPort].map((port) => ({ host, port })),
   );

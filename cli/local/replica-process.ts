@@ -118,10 +118,6 @@ function saidBy(child: ChildProcess): { ready: Promise<string>; retired: Promise
   return { ready: ready.promise, retired: retired.promise };
 }
 
-export function isExit(outcome: string | ReplicaExit): outcome is ReplicaExit {
-  return typeof outcome !== "string";
-}
-
 export function exitText({ code, signal }: ReplicaExit): string {
   if (signal !== null) return `killed by ${signal}`;
   return code === null ? "could not be started" : `exit code ${code}`;

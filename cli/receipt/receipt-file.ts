@@ -1,6 +1,8 @@
 /** The file for a receipt. It must be new, empty, an earlier receipt, or a pipe or device. */
-import { accessSync, closeSync, constants, openSync, readSync, realpathSync, rmdirSync, statSync } from "node:fs";
+
+import { accessSync, constants, realpathSync, rmdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { readLimited } from "../../platform/read-limited.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { RECEIPT_FIRST_LINE } from "../../protocol/proofs/receipt.ts";
 import { isStdout } from "../input/piped-files.ts";
@@ -40,14 +42,7 @@ export function receiptFileAt(name: string): ReceiptFile {
 }
 
 function isReceipt(path: string): boolean {
-  const start = Buffer.alloc(RECEIPT_FIRST_LINE.length);
-  const file = openSync(path, "r");
-  try {
-    readSync(file, start);
-  } finally {
-    closeSync(file);
-  }
-  return start.toString("latin1") === RECEIPT_FIRST_LINE;
+  return readLimited(path, RECEIPT_FIRST_LINE.length).toString("latin1").startsWith(RECEIPT_FIRST_LINE);
 }
 
 export function unwritable(name: string, cause: unknown): CommandExit {

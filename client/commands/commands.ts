@@ -1,4 +1,5 @@
 /** Sends the commands of the key-value service and reads their results, for all `Kv` objects of one connection. */
+
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shownName } from "../../protocol/governance/names.ts";
@@ -9,6 +10,7 @@ import {
   type StoreCommandOf,
   type StoreResult,
 } from "../../protocol/store/store-commands.ts";
+import { systemClock } from "../base/clock.ts";
 import type { RequestId } from "../base/errors.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "../base/kv-types.ts";
 import type { Clock } from "../base/ports.ts";
@@ -55,10 +57,15 @@ export class Commands {
   readonly clock: Clock;
   readonly #options: CommandsOptions;
 
-  constructor(service: ServiceProxy, options: CommandsOptions) {
+  constructor(service: ServiceProxy, options: Partial<CommandsOptions> = {}) {
     this.service = service;
-    this.clock = options.clock;
-    this.#options = options;
+    this.#options = {
+      orderedReads: false,
+      consistency: "linearizable",
+      ...options,
+      clock: options.clock ?? systemClock(),
+    };
+    this.clock = this.#options.clock;
   }
 
   /** `command` is a function so that a wrong argument rejects the promise instead of throwing. */

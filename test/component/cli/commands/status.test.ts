@@ -546,7 +546,7 @@ describe("startup checks of kv dev", () => {
     const taken = { host: "127.0.0.1", port: member?.adminPort ?? 0 };
     expect(await firstTaken([{ host: "127.0.0.1", port: 0 }, taken])).toEqual({ ...taken, code: "EADDRINUSE" });
     expect(await firstTaken([{ host: "127.0.0.1", port: 0 }])).toBeNull();
-    expect(addressesOf(file)).toHaveLength(12);
+    expect(addressesOf(file.members)).toHaveLength(12);
   });
 
   test("kv dev reports a port in use and exits with 2", async () => {
