@@ -4,13 +4,14 @@
  */
 
 import { counted, formatBytes, quotedBytes } from "../../client/base/text.ts";
-import { latin1 } from "../../protocol/base/bytes.ts";
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import {
   EVERY_PARTY,
   QUOTA_PREFIX,
   quotaIn,
+  RESERVED_PREFIX,
   RULE_PREFIX,
   ruleIn,
   ruleValue,
@@ -18,29 +19,34 @@ import {
   SUCCESSOR_PREFIX,
   successorFault,
 } from "../../protocol/governance/rules.ts";
-import { type KeyRange, overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { isOneKey, type KeyRange, overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
+import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import type { PresentRange } from "./access-state.ts";
 import { rangeOf } from "./after-steps.ts";
-import { deployedPrefix, type Transaction } from "./deploys.ts";
+import { contextKeys, deployedPrefix, listedFolders, type Transaction } from "./deploys.ts";
 import type { Description, DescriptionContext, Field, Words } from "./description.ts";
 import { quotedKey, someKeyText } from "./effects/phrases.ts";
-import { isReserved, type JointDifference, jointDifference } from "./joint-difference.ts";
+import { type Entry, entryOf, type KeyChange, OUTCOMES } from "./entries.ts";
 import { administeringParties } from "./parties.ts";
 import {
+  emptiedBy,
   guardedBy,
   idOf,
   isCap,
+  isExact,
   listOutdated,
   listUnchecked,
+  pinnedBy,
   rangesAtStake,
   reachesPolicy,
   requiresLeases,
 } from "./present.ts";
-import { keysIn, listed, nowText } from "./present-words.ts";
 import { ruleFault } from "./rule-faults.ts";
 import { leaseWarnings, needsComparison, ruleWarnings } from "./rule-warnings.ts";
 import { isTypesKey } from "./setting-types.ts";
+import { linesOf, settingsDifference } from "./settings-difference.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
 const HIDDEN = "(not shown)";
@@ -233,4 +239,117 @@ function quotaWords(context: DescriptionContext, party: string, value: string | 
       `these clients have no party, so they will be unable to add data: ${listed(strangers)}`,
   ];
   return { title: `set ${which} to ${formatBytes(bytes)}`, notes: notes.filter((note) => typeof note === "string") };
+}
+
+interface JointDifference {
+  readonly lines: readonly string[];
+  readonly withoutValues: readonly string[];
+  readonly notes: readonly string[];
+  /** Only for a deploy: how many settings change. */
+  readonly settings?: number;
+}
+
+type Test = (range: KeyRange) => boolean;
+
+/** Rules, quotas, successors and offers are no secrets, and the titles and effects name their values anyway. */
+export const isReserved: Test = (range) => isOneKey(range) && range.from.startsWith(RESERVED_PREFIX);
+
+/**
+ * Compares a joint write with the present keys (protocol section 11, "The difference"). `prefix` is that of a deploy,
+ * or null.
+ */
+function jointDifference(given: DescriptionContext, write: Transaction, prefix: string | null): JointDifference {
+  // After the execution, the present keys are the result, and not what was replaced.
+  const context = given.isDone ? { ...given, present: undefined } : given;
+  const pinned = pinnedBy(write.conditions, context.present);
+  const emptied = emptiedBy(write.conditions);
+  const changeOf = changesIn(context, { pinned, emptied });
+  if (prefix === null) {
+    const entries = write.operations.map((operation): Entry => {
+      if (operation.type === "deleteRange") return rangeEntry(context, rangeOf(operation));
+      const entry = entryOf(changeOf(operation));
+      return isReserved(rangeOf(operation)) ? { ...entry, withoutValues: entry.lines } : entry;
+    });
+    const withoutValues = entries.flatMap((entry) => entry.withoutValues);
+    return { lines: entries.flatMap(({ lines }) => lines), withoutValues, notes: tally(entries, "keys") };
+  }
+  const known = [
+    ...write.operations.flatMap((operation) => (operation.type === "deleteRange" ? [] : changeOf(operation))),
+    ...contextKeys(write, given.present, given.isDone ? "executed" : pinned),
+  ];
+  const isListed = listedFolders(known, context.present, pinned);
+  const found = settingsDifference(prefix, known, (folder) => emptied(rangeOfPrefix(folder)) || isListed(folder));
+  return {
+    lines: linesOf(found, { values: true }),
+    withoutValues: linesOf(found, { values: false }),
+    notes: tally(found.entries, "settings"),
+    settings: found.entries.length,
+  };
+}
+
+function changesIn(
+  context: DescriptionContext,
+  { pinned, emptied }: Record<"pinned" | "emptied", Test>,
+): (operation: Exclude<JointOperation, { type: "deleteRange" }>) => KeyChange {
+  return (operation) => {
+    const range = rangeOf(operation);
+    const change = { key: operation.key, after: operation.type === "put" ? operation.value : null, isWritten: true };
+    const found = context.present?.of(range);
+    const [writer] = found?.writers ?? [];
+    if (!writer && emptied(range)) return { ...change, before: null, isPinned: true };
+    const before = found && !writer && isExact(found) ? null : (found?.value ?? undefined);
+    const remark =
+      found && before === undefined
+        ? `now ${nowText(context, found)}`
+        : writer && latin1(writer.id) !== JOINT_WRITER
+          ? `last written by ${whoWrote(context, writer.id)}`
+          : undefined;
+    return { ...change, before, isPinned: pinned(range), exists: writer !== undefined, remark };
+  };
+}
+
+function rangeEntry(context: DescriptionContext, range: KeyRange): Entry {
+  const now = context.present?.of(range) ? `; now ${keysIn(context, range)}` : "";
+  const lines = [`- range: ${rangeText(range, quotedKey)}${now}`];
+  return { outcome: null, lines, withoutValues: lines };
+}
+
+/** The screen has room for this even if the difference is long. */
+function tally(entries: readonly Entry[], what: string): string[] {
+  if (entries.length < 2 || entries.some(({ outcome }) => outcome === null)) return [];
+  const counts = OUTCOMES.map((word) => `${entries.filter(({ outcome }) => outcome === word).length} ${word}`);
+  return [`${entries.length} ${what}: ${counts.join(", ")}`];
+}
+
+const LISTED_MAX = 8;
+
+export const listed = (items: readonly string[]): string =>
+  items.slice(0, LISTED_MAX).join(", ") + (items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : "");
+
+/** Describes what a key or a range holds now, and who wrote it. None of that is signed. */
+function nowText(
+  context: DescriptionContext,
+  { value, writers: [writer], more, changingKeys }: PresentRange,
+  textOf = quotedBytes,
+): string {
+  if (changingKeys !== undefined) return "unknown, because the key keeps changing";
+  if (!writer) return more ? "unchecked, because the review reads too many keys" : "absent";
+  const shown = value ? textOf(value) : "a value that is too large to show, or that this key may not read";
+  return `${shown}, by ${whoWrote(context, writer.id)}`;
+}
+
+function whoWrote({ names }: DescriptionContext, id: Uint8Array | undefined): string {
+  return id?.length ? shownName(names.get(hex(id)), id) : "an unknown writer";
+}
+
+export function keysIn(context: DescriptionContext, range: KeyRange): string {
+  const { writers = [], more = false, changingKeys } = context.present?.of(range) ?? {};
+  if (changingKeys !== undefined) return `${more ? "more than" : "about"} ${changingKeys} keys, which keep changing`;
+  const counts = writers
+    .toSorted((a, b) => b.keys - a.keys)
+    .map(({ id, keys }) => `${keys} by ${whoWrote(context, id)}`);
+  return `${more ? "more than " : ""}${counted(
+    writers.reduce((sum, { keys }) => sum + keys, 0),
+    "key",
+  )}${counts.length > 0 ? `: ${listed(counts)}` : ""}`;
 }

@@ -18,7 +18,7 @@ import type { HistoryPoint, Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Cluster, clusterOf } from "../../protocol/membership/cluster.ts";
 import { findUnhashedEdit } from "../../protocol/membership/cluster-edits.ts";
-import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decidedBy, followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -29,8 +29,7 @@ import { hasPresentKey } from "../../server/snapshot/standing.ts";
 import { verifySnapshot } from "../../server/snapshot/verify.ts";
 import { firstState, lackingFile } from "./first-state.ts";
 import { logName, OTHER_HISTORY_FILE, rivalLink, snapshotName, type Tail } from "./folder.ts";
-import { historyIn, readLogFile, type Start } from "./log-file.ts";
-import { collectLinkedDigests, OtherHistoryCheck } from "./other-history.ts";
+import { historyIn, type LogFile, readLogFile, type Start } from "./log-file.ts";
 import { type Audited, Replay } from "./replay.ts";
 
 /** State changes are flushed after this many bytes of batches. */
@@ -411,5 +410,50 @@ class Walk {
   #hasPresentKeys({ view, votes }: Certificate): boolean {
     const voters = { view: this.#chain.of(view) as View, newest: this.#chain.newest };
     return votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= voters.newest.weakQuorum;
+  }
+}
+
+/** The history digests that the view links prove, by instance. */
+function collectLinkedDigests(crypto: Crypto, chain: ViewChain): Map<number, Digest> {
+  const digests = new Map<number, Digest>();
+  for (const link of chain.linksFrom(0)) {
+    digests.set(link.instance - 1, link.previous).set(link.instance, decidedBy(crypto, chain.genesis.cluster, link));
+  }
+  return digests;
+}
+
+/**
+ * Checks the evidence that a follower has left of a conflicting history (docs/internals/archive-format.md). Anyone can
+ * put that file into an archive, so only its signatures count, and only against other signatures.
+ */
+class OtherHistoryCheck {
+  readonly #chain: ViewChain;
+  readonly #digests: Map<number, Digest>;
+  #conflict: number | null;
+
+  /** `own` has the views with which the archive is verified. */
+  constructor(crypto: Crypto, own: ViewChain, { links, histories: [content] }: LogFile) {
+    const first = ViewChain.of(own.genesis);
+    const linked = followLinks(crypto, first, links);
+    this.#chain = isRejection(linked) ? first : linked;
+    this.#digests = collectLinkedDigests(crypto, this.#chain);
+    this.#conflict = rivalLink(crypto, own, this.#chain)?.instance ?? null;
+    const history = content && historyIn(content);
+    if (!history) return;
+    const proven = provenBatches(crypto, this.#chain, history);
+    if (proven.length > 0) this.#digests.set(history.from - 1, history.previous);
+    for (const { instance, digest } of proven) this.#digests.set(instance, digest);
+  }
+
+  /** An instance up to which two histories are proven, or null if none was found yet. */
+  get conflict(): number | null {
+    return this.#conflict;
+  }
+
+  /** Compares a point of the archive that the members of `view` have signed. */
+  compare({ instance, digest }: HistoryPoint, view: number): void {
+    const differs = (this.#digests.get(instance) ?? digest) !== digest;
+    const outlastsView = instance > (this.#chain.linkFrom(view)?.instance ?? instance);
+    if (differs || outlastsView) this.#conflict ??= instance;
   }
 }

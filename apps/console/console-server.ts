@@ -4,21 +4,24 @@
  */
 
 import { existsSync, readFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { domainToASCII } from "node:url";
 import { askerOf } from "../../admin/members/admin-port.ts";
 import { isSecure } from "../../admin/members/network.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
-import type { ClusterChoice } from "../../client/files/known-cluster.ts";
-import { knownMembers, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { readIdentityFile, readKeyFile, refuseReplicaKeys } from "../../client/files/identity-file.ts";
+import { type ClusterChoice, knownChain, knownMembers, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { variableFiles } from "../../client/files/variable-files.ts";
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
+import { type Identity, keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { ClusterAnswer, StatusReport } from "./api.ts";
 import { answerChange, type DevControl, findDevControl } from "./dev-control.ts";
 import { GovernanceAnswers } from "./governance-answers.ts";
 import { type GuardedServer, json, LOOPBACK, openGuarded, text } from "./guarded-server.ts";
-import { pageKey } from "./page-key.ts";
 import { StatusReports } from "./status-reports.ts";
 
 const NO_DEV = "this cluster is not run by kv dev on this machine";
@@ -148,4 +151,32 @@ async function statusReport(cluster: ClusterChoice, reports: StatusReports): Pro
 
 function devControlOf(cluster: ClusterChoice): DevControl | null {
   return existsSync(cluster.path) ? findDevControl(cluster.path) : null;
+}
+
+/**
+ * The browser never gets an administrator's key. It gets the first available key file: the user's own key unless it is
+ * an administrator key, client.key next to the cluster file, or a new key if the cluster is open. Otherwise null.
+ * @throws QuorateError of `readIdentityFile`, for the user's own key
+ */
+async function pageKey(cluster: ClusterChoice, identity: string): Promise<string | null> {
+  const chain = await knownChain(cluster);
+  const beside = join(dirname(cluster.path), "client.key");
+  const keys =
+    (await clientKeysIn(identity, chain)) ??
+    (existsSync(beside) ? await clientKeysIn(beside, chain).catch(unlessUnusable) : null) ??
+    (cluster.file.clients === "open" ? newIdentity(nodeCrypto) : null);
+  return keys && keyFileText("client", keys);
+}
+
+/** Also checks the view, because any key can be made an administrator key, whatever role its file states. */
+async function clientKeysIn(path: string, chain: ViewChain): Promise<Identity | null> {
+  const keys = await readKeyFile(path);
+  const identity = refuseReplicaKeys(keys, path);
+  const administers = chain.newest.administrators.some((key) => sameBytes(key, identity.signKey));
+  return keys.role === "client" && !administers ? identity : null;
+}
+
+function unlessUnusable(error: unknown): null {
+  if (error instanceof QuorateError) return null;
+  throw error;
 }

@@ -7,12 +7,11 @@ import { prefixEndBytes, sameBytes } from "../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN, RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import { reportsSharedLease } from "../../protocol/store/refusal-messages.ts";
 import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
-import type { Call, StreamCall } from "./calls.ts";
+import { type Call, type StreamCall, UNANSWERED_MAX } from "./calls.ts";
 import { codeOf, failAfterWrite, leaseTooLong } from "./errors.ts";
 import type { Header } from "./messages.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
 import { writeRevocation } from "./queue-writes.ts";
-import { UNANSWERED_MAX } from "./request-stream.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
 
 interface LeaseId {

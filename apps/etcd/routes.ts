@@ -3,12 +3,11 @@
  * of denials.
  */
 import type { Method, Type } from "protobufjs";
-import type { Call } from "./calls.ts";
+import { type Call, inTurns } from "./calls.ts";
 import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { EtcdError, status } from "./errors.ts";
 import type { Leader } from "./leader.ts";
 import type { Login } from "./login.ts";
-import { inTurns } from "./request-stream.ts";
 import type { Handler, Services, StreamHandler } from "./services.ts";
 import type { Store } from "./store.ts";
 

@@ -6,14 +6,13 @@
  * - The fragments of a large response are contiguous, as etcd clients expect.
  */
 import Long from "long";
-import type { StreamCall } from "./calls.ts";
+import { type StreamCall, UNANSWERED_MAX } from "./calls.ts";
 import { isFiller } from "./compaction.ts";
 import { codeOf, compacted } from "./errors.ts";
 import { type Bounds, boundsOf, compareBytes } from "./key-range.ts";
 import type { Header, KeyRange, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
-import { UNANSWERED_MAX } from "./request-stream.ts";
 import type { Store } from "./store.ts";
 import type { WatchSlot } from "./watch-connections.ts";
 import { type WatchedChange, Watcher } from "./watcher.ts";

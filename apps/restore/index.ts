@@ -2,8 +2,8 @@
 export { readAncestors, typesAbove } from "./ancestors.ts";
 export { applyPlan, jointChangeOf } from "./apply.ts";
 export type { Change } from "./changes.ts";
-export { isLockKey } from "./lock-keys.ts";
 export type { Objection } from "./objections.ts";
 export { BY_PROPOSAL } from "./permissions.ts";
 export { makePlan, type Plan } from "./plan.ts";
+export { isLockKey } from "./present.ts";
 export type { FileTypes, Intent, Source } from "./source.ts";

@@ -1,11 +1,11 @@
 /** Reads the present keys that a plan depends on, all at one revision. */
 import { entriesWithLeases, newestRevision } from "../../admin/reads/entries-with-leases.ts";
 import { requireHeapRoom } from "../../platform/heap-guard.ts";
-import { bytesOf, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, fromHex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isTypesName, TYPES_NAME } from "../../protocol/config/deployed-settings.ts";
 import { joinedRanges, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { isQueued } from "../../protocol/store/lock-queue.ts";
 import { type Ancestor, readAncestors } from "./ancestors.ts";
-import { isLockKey } from "./lock-keys.ts";
 import type { BytesKv, Intent, Source } from "./source.ts";
 
 export interface PresentKey {
@@ -85,4 +85,15 @@ function rangesOf(
     from: (all[at * size] as KeyRange).from,
     to: (all[Math.min((at + 1) * size, all.length) - 1] as KeyRange).to,
   }));
+}
+
+/**
+ * A lock's key is no setting, even without its lease, so exports and deploys of a configuration leave it alone. `lease`
+ * is in hexadecimal, as read from the cluster.
+ */
+export function isLockKey(
+  cluster: Digest,
+  { key, lease }: { readonly key: Uint8Array; readonly lease?: string | undefined },
+): boolean {
+  return isQueued(cluster, latin1(key), latin1(fromHex(lease ?? "")));
 }

@@ -14,9 +14,8 @@ import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { reachableOf } from "../../protocol/ordering/view.ts";
 import type { RecoveryStatus, ReportedStatus } from "../../protocol/status.ts";
-import { formatDurationMs } from "../terminal/duration.ts";
 import { withProposals } from "../terminal/party-advice.ts";
-import { counted, formatBytes, printableText, tableText } from "../terminal/text.ts";
+import { counted, formatBytes, formatDurationMs, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice, type Sizes } from "./leader-advice.ts";
 import type { AnswerCheck } from "./probe-answers.ts";
 

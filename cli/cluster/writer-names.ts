@@ -5,7 +5,7 @@
 import type { Stamped } from "../../client/base/kv-types.ts";
 import { WriterNames } from "../../client/commands/stamps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { ShownStamp } from "../terminal/stamp-text.ts";
+import type { ShownStamp } from "../terminal/result-text.ts";
 
 const READ_AHEAD = 1_000;
 

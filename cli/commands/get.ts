@@ -25,8 +25,8 @@ import {
   entryTable,
   extraCells,
   type ShownEntry,
+  STAMP_FIELDS,
 } from "../terminal/result-text.ts";
-import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
 import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 

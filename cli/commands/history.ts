@@ -8,16 +8,15 @@ import { settledWrite } from "../cluster/settled-write.ts";
 import { namedList } from "../cluster/writer-names.ts";
 import { Command } from "../input/command.ts";
 import { globalsAndFormat, globalsOf } from "../input/globals.ts";
-import { base64Option, keyArgument } from "../input/keys.ts";
+import { base64Option, boundsOf, keyArgument, type RangeBounds } from "../input/keys.ts";
 import { limitOption, parseRevision } from "../input/numbers.ts";
-import { boundsOf, type RangeBounds } from "../input/range-bounds.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
 import { waitingLines } from "../terminal/progress.ts";
-import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
+import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/result-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
 import { consistencyOption, type ReadFlags, revisionOption, stampsOption } from "./get.ts";
 

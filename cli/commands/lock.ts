@@ -23,12 +23,11 @@ import { startGuard } from "../running/guarding.ts";
 import { passingTo } from "../running/passing-signals.ts";
 import { endTree } from "../running/process-tree.ts";
 import { codeOfSignal, environmentOf, getsOwnGroup, newTree, startCommand, wordsOf } from "../running/run-command.ts";
-import { formatDurationMs } from "../terminal/duration.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Signals } from "../terminal/interrupt.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { PROPOSE_ADVICE } from "../terminal/party-advice.ts";
-import { printableText } from "../terminal/text.ts";
+import { formatDurationMs, printableText } from "../terminal/text.ts";
 
 /** The key in a refusal of a write, as `keyText` quotes it. A long one is cut off, and followed by dots. */
 const WRITTEN_KEY = /(?<=write )"((?:[^"\\]|\\.)*)"(\.\.\.)?/;

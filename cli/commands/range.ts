@@ -6,9 +6,8 @@ import { type BytesKv, withKv } from "../cluster/session.ts";
 import { namedList } from "../cluster/writer-names.ts";
 import { Command } from "../input/command.ts";
 import { globalsAndFormat } from "../input/globals.ts";
-import { base64Option } from "../input/keys.ts";
+import { base64Option, boundsOf, type RangeBounds } from "../input/keys.ts";
 import { limitOption } from "../input/numbers.ts";
-import { boundsOf, type RangeBounds } from "../input/range-bounds.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { writeLines } from "../terminal/lines.ts";
@@ -19,9 +18,9 @@ import {
   entryTable,
   extraCells,
   type ShownEntry,
+  STAMP_FIELDS,
   shownEntry,
 } from "../terminal/result-text.ts";
-import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
 import { consistencyOption, ownerOption, type ReadFlags, revisionOption, stampsOption } from "./get.ts";
 

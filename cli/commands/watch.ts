@@ -23,7 +23,7 @@ import { changeJson, changeLine, progressJson, progressLine, type ShownChange } 
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, type OutputStream, writeErr, writeOut } from "../terminal/io.ts";
-import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
+import { STAMP_FIELDS } from "../terminal/result-text.ts";
 import { printable, terminalText } from "../terminal/text.ts";
 import { stampsOption } from "./get.ts";
 

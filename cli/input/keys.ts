@@ -1,4 +1,7 @@
-/** Checks keys and values in arguments against the service's limits, before anything connects. */
+/**
+ * Reads keys, values and key ranges in arguments, and checks them against the service's limits before anything
+ * connects.
+ */
 import { Option } from "commander";
 import { utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -50,4 +53,29 @@ export function checkValue(value: Uint8Array): Uint8Array {
     throw new QuorateError("VALUE_TOO_LARGE", why, { limit: VALUE_BYTES_MAX });
   }
   return value;
+}
+
+/** The options --prefix, --from and --to. */
+export interface RangeBounds extends ArgumentForm {
+  readonly prefix?: string;
+  readonly from?: string;
+  readonly to?: string;
+}
+
+/** The keys that satisfy all bounds. @throws CommandExit (usage) */
+export function boundsOf(options: RangeBounds): { prefix?: Uint8Array; from?: Uint8Array; to?: Uint8Array } {
+  const { prefix, from, to } = options;
+  return {
+    ...(prefix === undefined ? {} : { prefix: argumentIn(prefix, options, "--prefix") }),
+    ...(from === undefined ? {} : { from: argumentIn(from, options, "--from") }),
+    ...(to === undefined ? {} : { to: argumentIn(to, options, "--to") }),
+  };
+}
+
+/** Either a whole prefix or a range, as a receipt needs. @throws CommandExit (usage) */
+export function rangeOf(options: RangeBounds): { prefix: Uint8Array } | { from?: Uint8Array; to?: Uint8Array } {
+  const { prefix, ...ends } = boundsOf(options);
+  if (prefix === undefined) return ends;
+  if (ends.from ?? ends.to) throw usageError("--prefix cannot be used together with --from or --to");
+  return { prefix };
 }

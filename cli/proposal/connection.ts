@@ -16,8 +16,8 @@ import { networkOf } from "../cluster/session.ts";
 import { chooseCluster, DEFAULT_TIMEOUT_MS, globalsAndFormat } from "../input/globals.ts";
 import { type Caller, withConnection } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
-import type { Format, Io } from "../terminal/io.ts";
-import { administratorFiles } from "../view/administrators.ts";
+import { type Format, type Io, writeErr } from "../terminal/io.ts";
+import { administratorFiles, administratorsOf } from "../view/administrators.ts";
 import { anyPortOf } from "../view/levels.ts";
 import type { ProposeOptions } from "./options.ts";
 
@@ -99,4 +99,29 @@ export async function reading<T>(
   const todo =
     "specify an administrator key with --admin-key, or with --identity a replica key, or a client that may read everything";
   throw new QuorateError("KEY_FILE_UNREADABLE", `there is no ${beside.join(" or ")}; ${todo}`, { path: beside[0] });
+}
+
+/** Enough for a handshake between continents. */
+const OFFLINE_MS = 2_000;
+
+/**
+ * The time by which a command dates a change: the cluster's, which may be ahead of every clock. `--sign-only` also
+ * works offline: without a quick answer, it uses this machine's clock.
+ */
+export async function clusterTimeMs(invocation: Invocation): Promise<number> {
+  const { globals } = invocation;
+  const { adminKey, signOnly } = invocation.options;
+  const caller = signOnly === undefined ? invocation : { ...invocation, globals: { ...globals, timeout: OFFLINE_MS } };
+  try {
+    return await governed(caller, { keys: await administratorsOf(caller, adminKey), signs: true }, ({ nowMs }) =>
+      Math.floor(nowMs),
+    );
+  } catch (error) {
+    if (signOnly === undefined || !(error instanceof QuorateError)) throw error;
+    writeErr(
+      invocation.io,
+      `kv: the cluster did not tell its time (${error.code}), so this machine's clock dates the change\n`,
+    );
+    return Date.now();
+  }
 }

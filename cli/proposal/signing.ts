@@ -20,8 +20,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { SIGN_ONLY_VALID_MS, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
-import { clusterTimeMs } from "./cluster-time.ts";
-import { governed, type Invocation } from "./connection.ts";
+import { clusterTimeMs, governed, type Invocation } from "./connection.ts";
 import { findingsText, previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { type Outcome, ownCommand, printResult, screenText } from "./text.ts";
 

@@ -13,18 +13,20 @@ import {
 } from "../../admin/route/ballot-route.ts";
 import type { Draft } from "../../admin/route/draft.ts";
 import type { ChangeSource, Route } from "../../admin/route/route.ts";
+import { ownProposer } from "../../admin/route/submission.ts";
+import type { AdministratorKey } from "../../admin/signers/signer.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { administers } from "../../protocol/ordering/view.ts";
+import { connectingKey } from "../signers/connecting.ts";
 import { APPROVE } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr } from "../terminal/io.ts";
-import { administratorsOf } from "../view/administrators.ts";
+import { administratorFiles, administratorsOf } from "../view/administrators.ts";
 import { governed, type Invocation, reading } from "./connection.ts";
 import { previewDraft, printDryRun, type Words, withDialogue } from "./dialogue.ts";
 import { signedFileBytes } from "./file.ts";
-import { proposingKeys } from "./proposing-keys.ts";
 import { ownCommand, printState, screenText, shortId } from "./text.ts";
 
 /** Runs one call of the route, and prints where the proposal stands. */
@@ -135,4 +137,44 @@ export async function importProposal(command: Invocation, name: string): Promise
   await reading(command, ({ route }) =>
     vote(command, route, words, (options) => importFile(route, { bytes, name }, options)),
   );
+}
+
+/** The errors that show that there is no usable client. Any other must not lead to a vote by admin.key. */
+const NO_CLIENT = /^(?:KEY_FILE_|REFUSED$|NOT_PERMITTED$)/;
+
+/**
+ * Chooses between an administrator's key and a client's for making or withdrawing a proposal. `--admin-key`; else
+ * `--identity` if it may propose; else admin.key; else client.key if it may propose.
+ */
+export async function proposingKeys(
+  command: Invocation,
+  { isWrite = true } = {},
+): Promise<readonly AdministratorKey[]> {
+  const { adminKey } = command.options;
+  const hasAdministrator = administratorFiles(command.cluster, adminKey) !== undefined;
+  // Only writes are a client's business.
+  const isNamed = isWrite && command.globals.identity !== undefined;
+  const client = adminKey || (hasAdministrator && !isNamed) ? null : await proposingClient(command, isNamed);
+  if (client) return [client];
+  if (hasAdministrator && isNamed && !adminKey)
+    writeErr(command.io, "kv: the client's key may not propose, so the administrator's key signs\n");
+  return await administratorsOf(command, adminKey).catch((error: unknown) => {
+    if (hasAdministrator || !(error instanceof QuorateError)) throw error;
+    const message = `${error.message}, or with --identity a client that may propose (kv client add --may-propose)`;
+    throw new QuorateError(error.code, message, error.detail);
+  });
+}
+
+/** A named key that is expired, revoked or mistyped must not turn a pipeline's push into a vote. */
+async function proposingClient(command: Invocation, isNamed: boolean): Promise<AdministratorKey | null> {
+  try {
+    const key = await connectingKey(command, []);
+    const found = await governed(command, { keys: [key] }, ({ route }) =>
+      route.call({}, (wait) => ownProposer(route, wait)),
+    );
+    return found && key;
+  } catch (error) {
+    if (!isNamed && error instanceof QuorateError && NO_CLIENT.test(error.code)) return null;
+    throw error;
+  }
 }

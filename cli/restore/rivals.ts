@@ -17,9 +17,8 @@ import type { Step } from "../../protocol/governance/proposal.ts";
 import { staysUnder } from "../../protocol/governance/proposers.ts";
 import { overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { governed, type Invocation } from "../proposal/connection.ts";
-import { proposingKeys } from "../proposal/proposing-keys.ts";
 import { shortId } from "../proposal/text.ts";
-import { proposeOn } from "../proposal/voting.ts";
+import { proposeOn, proposingKeys } from "../proposal/voting.ts";
 import { writeErr } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 

@@ -1,7 +1,7 @@
 /** Changes of keys for `kv watch` and `kv history`. The text form is safe for a terminal; JSON keeps every byte. */
 import type { LeaseId } from "../../client/base/lease.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
-import { type ShownStamp, stampCells, stampFields } from "./stamp-text.ts";
+import { type ShownStamp, stampCells, stampFields } from "./result-text.ts";
 import { printable } from "./text.ts";
 
 /** `value` is missing when only keys were requested. */

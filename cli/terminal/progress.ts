@@ -1,7 +1,7 @@
 /** A line of status or progress on stderr, redrawn in place. Nothing is shown unless stderr is a terminal. */
-import { formatDurationMs } from "./duration.ts";
+
 import { type Io, writeErr } from "./io.ts";
-import { oneLine, printableText } from "./text.ts";
+import { formatDurationMs, oneLine, printableText } from "./text.ts";
 
 const REDRAW_MS = 200;
 

@@ -1,9 +1,30 @@
 /** The results of reads and writes of keys, in each output format. */
-import type { Appended, Deleted, DeletedRange, Entry, KeyEntry, Swap } from "../../client/base/kv-types.ts";
+import type { Appended, Deleted, DeletedRange, Entry, KeyEntry, Stamped, Swap } from "../../client/base/kv-types.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
+import { shownName } from "../../protocol/governance/names.ts";
 import type { Format } from "./io.ts";
-import { type ShownStamp, STAMP_HEADINGS, stampCells, stampFields } from "./stamp-text.ts";
 import { printable, tableText } from "./text.ts";
+
+/** Who made a change, and when. */
+export interface ShownStamp extends Stamped {
+  readonly writerName?: string | null;
+}
+
+export const STAMP_HEADINGS = ["TIME", "WRITER"];
+/** The JSON fields of a stamp, as listed in help texts. */
+export const STAMP_FIELDS =
+  '"timeMs", "writer" (a client id, or null if a lease ended) and, if it has one, "writerName"';
+
+/** Empty for a version without a stamp. */
+export function stampFields({ timeMs, writer = null, writerName }: ShownStamp): object {
+  return typeof timeMs === "number" ? { timeMs, writer, ...(writerName ? { writerName } : {}) } : {};
+}
+
+export function stampCells({ timeMs, writer, writerName }: ShownStamp): [time: string, writer: string] {
+  if (typeof timeMs !== "number") return ["-", "-"];
+  // With a local read, a faulty replica could send an invalid date.
+  return [new Date(timeMs).toJSON() ?? String(timeMs), writer ? shownName(writerName, writer) : "(lease ended)"];
+}
 
 /** `value` is null when only keys were requested. */
 export interface ShownEntry extends ShownStamp {

@@ -1,8 +1,11 @@
 /**
- * Turns the entries that replicas send into those that callers get, with stamps, and without invalid ones.
+ * Turns the entries and changes that replicas send into those that callers get, with stamps, and without invalid ones.
  */
 import { concat, hex } from "../../protocol/base/bytes.ts";
+import { asResult } from "../../protocol/base/json-form.ts";
 import { shownName } from "../../protocol/governance/names.ts";
+import type { WireChange } from "../../protocol/store/store-commands.ts";
+import { textOfKey } from "../base/arguments.ts";
 import type { CallOptions, Entry, EntryOptions, KeyEntry } from "../base/kv-types.ts";
 import { expected } from "../base/results.ts";
 import { type LeaseOption, WITH_LEASES } from "../base/with-leases.ts";
@@ -10,6 +13,7 @@ import type { Commands } from "./commands.ts";
 import { isInvalidEntry, naming, sifted, type Undecoded } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { readStamped, stampOf, WriterNames, withStamp } from "./stamps.ts";
+import type { Deletion, KeyPut, Put } from "./watch-types.ts";
 
 /** The error of an invalid entry waits this long for each answer about its writer. */
 const WRITER_MS = 1_000;
@@ -49,4 +53,32 @@ export async function withWriter(
   } catch {
     return error;
   }
+}
+
+/** Null for an invalid change that is left out. `more` holds further fields. */
+export function changeOf<T>(
+  scope: Scope<T>,
+  change: WireChange,
+  options: Decoding,
+  more?: object,
+): Put<T> | KeyPut | Deletion | null {
+  const decode = () => toldOf(scope, change, options.keysOnly === true);
+  const valid = sifted(options, decode, () => undecoded(scope, change, change.revision));
+  return valid && Object.assign(withStamp(valid, change, options), more);
+}
+
+function toldOf<T>(scope: Scope<T>, change: WireChange, keysOnly: boolean): Put<T> | KeyPut | Deletion {
+  const { key, revision: modRevision, value, createRevision, version } = change;
+  const revision = BigInt(modRevision);
+  if (version === 0) {
+    const keyBytes = scope.seen(key);
+    return asResult({ type: "delete", key: textOfKey(keyBytes), keyBytes, revision });
+  }
+  const lease = change.lease.length === 0 ? null : hex(change.lease);
+  const entry = { key, value, createRevision, modRevision, version };
+  return Object.assign(keysOnly ? scope.keyEntry(entry) : scope.entry(entry), {
+    type: "put" as const,
+    revision,
+    lease,
+  });
 }

@@ -13,8 +13,7 @@ import type { Bounds } from "../base/kv-types.ts";
 import type { Scope } from "../commands/scope.ts";
 import type { ReadSet } from "./read-set.ts";
 import type { TransactRangeOptions } from "./transact-types.ts";
-import { valueAfter } from "./tx-counters.ts";
-import { isIncrement, type Write, type WriteSet } from "./write-set.ts";
+import { isIncrement, valueAfter, type Write, type WriteSet } from "./write-set.ts";
 
 export interface Attempt {
   readonly reads: ReadSet;

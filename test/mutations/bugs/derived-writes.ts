@@ -82,7 +82,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "optimistic transactions: joined increments succeed exactly if each would",
     foundBy: "test/unit/client/kv/derived-writes.test.ts",
-    file: "client/kv/tx-counters.ts",
+    file: "client/kv/write-set.ts",
     find: "(first.max ?? COUNTER_MAX) + second.by",
     replace: "COUNTER_MAX",
   },

@@ -662,7 +662,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "11: an administrator's key never enters the browser",
     foundBy: "test/component/apps/console/page-key.test.ts",
-    file: "apps/console/page-key.ts",
+    file: "apps/console/console-server.ts",
     find: '=== "client" && !administers',
     replace: '=== "client" || !administers',
   },

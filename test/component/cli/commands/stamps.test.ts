@@ -2,7 +2,7 @@
 /** Stamps (writer and time) on the command line, over fake replicas with the real service. */
 import { writeFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
-import { stampCells, stampFields } from "../../../../cli/terminal/stamp-text.ts";
+import { stampCells, stampFields } from "../../../../cli/terminal/result-text.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";

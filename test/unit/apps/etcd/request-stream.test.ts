@@ -2,8 +2,8 @@
 import { setImmediate } from "node:timers/promises";
 import Long from "long";
 import { expect, test } from "vitest";
+import { inTurns, UNANSWERED_MAX } from "../../../../apps/etcd/calls.ts";
 import { LeaseService } from "../../../../apps/etcd/lease-service.ts";
-import { inTurns, UNANSWERED_MAX } from "../../../../apps/etcd/request-stream.ts";
 import { serveWatches } from "../../../../apps/etcd/watch-service.ts";
 import { startApiServer } from "./fixture.ts";
 

@@ -3,7 +3,7 @@ import { InvalidArgumentError } from "commander";
 import { describe, expect, test } from "vitest";
 import { parseMix } from "../../../../cli/bench/workload.ts";
 import { integerIn, parseExpectation, parseRevision } from "../../../../cli/input/numbers.ts";
-import { formatDurationMs } from "../../../../cli/terminal/duration.ts";
+import { formatDurationMs } from "../../../../cli/terminal/text.ts";
 
 const refuses = (parse: (text: string) => unknown, texts: readonly string[]): void => {
   for (const text of texts) expect(() => parse(text), text).toThrow(InvalidArgumentError);
