@@ -32,3 +32,12 @@ export function longList<T extends z.core.$ZodType>(item: T): z.ZodMiniType<z.ou
     Array.isArray(list) && list.every((each) => z.safeParse(item, each).success);
   return z.pipe(z.custom<z.input<T>[]>(isValid, "must be a list of valid items"), z.array(item));
 }
+
+/** Undefined if the text is not JSON. */
+export function tryParseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

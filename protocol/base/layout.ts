@@ -217,12 +217,17 @@ export function encodeU32(value: number): Uint8Array {
   return new Writer(4).u32(value).finish();
 }
 
-/** @throws Malformed unless there are exactly four bytes */
-export function decodeU32(bytes: Uint8Array): number {
+/** Reads a value that must fill the input. @throws Malformed */
+export function readWhole<T>(bytes: Uint8Array, read: (reader: Reader) => T): T {
   const reader = new Reader(bytes);
-  const value = reader.u32();
+  const value = read(reader);
   reader.end();
   return value;
+}
+
+/** @throws Malformed unless there are exactly four bytes */
+export function decodeU32(bytes: Uint8Array): number {
+  return readWhole(bytes, (reader) => reader.u32());
 }
 
 export const I64_BYTES = 8;

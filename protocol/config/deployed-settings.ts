@@ -6,6 +6,7 @@
  */
 import * as z from "zod/mini";
 import { QuorateError } from "../base/errors.ts";
+import { tryParseJson } from "../base/json-limits.ts";
 import { quoted } from "./json-text.ts";
 
 export const TYPES_NAME = ".kv-types";
@@ -33,11 +34,7 @@ export const JSON_LITERAL = /^(true|false|-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?)
 
 export function looksTyped(text: string): boolean {
   if (!text.startsWith("[")) return text === "null" || text === "{}" || JSON_LITERAL.test(text);
-  try {
-    return Array.isArray(JSON.parse(text));
-  } catch {
-    return false;
-  }
+  return Array.isArray(tryParseJson(text));
 }
 
 /**

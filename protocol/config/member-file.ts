@@ -6,6 +6,7 @@
 import { z } from "zod";
 import { type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
+import { tryParseJson } from "../base/json-limits.ts";
 import { firstIssue, keySchema, memberSchema } from "../membership/cluster.ts";
 import type { Ready } from "../membership/reconfiguration.ts";
 import type { Member, ReplicaId } from "../ordering/view.ts";
@@ -103,13 +104,7 @@ export function readyText({ view, replica, ready }: ReadyAnswer): string {
 
 /** Returns null for malformed text. Does not verify the signature. */
 export function parseReady(text: string): ReadyAnswer | null {
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    return null;
-  }
-  const { success, data } = readySchema.safeParse(json);
+  const { success, data } = readySchema.safeParse(tryParseJson(text));
   if (!success) return null;
   const { replica, instance } = data;
   const ready = { instance, root: digestOf(data.root), signature: fromHex(data.signature) };

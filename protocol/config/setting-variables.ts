@@ -4,6 +4,7 @@
  */
 import type { z } from "zod";
 import { QuorateError } from "../base/errors.ts";
+import { tryParseJson } from "../base/json-limits.ts";
 import { closest } from "../base/resemblance.ts";
 import { quoted } from "./json-text.ts";
 
@@ -62,11 +63,7 @@ export function valueFrom(text: string, setting: Setting): unknown {
 /** Parses a JSON array or a comma-separated list. Invalid JSON is returned as is, so that validation fails. */
 function listFrom(text: string): unknown {
   if (!text.trimStart().startsWith("[")) return text.split(",").flatMap((item) => item.trim() || []);
-  try {
-    return JSON.parse(text);
-  } catch {
-    return text;
-  }
+  return tryParseJson(text) ?? text;
 }
 
 /** Returns a copy of `fields` with the value set. A group that is not an object is kept, so that validation fails. */

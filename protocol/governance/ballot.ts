@@ -11,7 +11,7 @@
  */
 import { bytesOf, concat, type Digest, EMPTY, latin1 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
+import { Reader, readWhole, Writer } from "../base/layout.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { type SigningAdministrator, statementBytes } from "../ordering/administration.ts";
 import { SIGNATURE_BYTES } from "../ordering/request.ts";
@@ -173,12 +173,7 @@ export function readBallot(crypto: Hashing, reader: Reader): Ballot {
 }
 
 export function decodeBallot(crypto: Hashing, bytes: Uint8Array): Ballot | Rejection {
-  return decoded(() => {
-    const reader = new Reader(bytes);
-    const ballot = readBallot(crypto, reader);
-    reader.end();
-    return ballot;
-  });
+  return decoded(() => readWhole(bytes, (reader) => readBallot(crypto, reader)));
 }
 
 /**

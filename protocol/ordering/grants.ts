@@ -5,7 +5,7 @@
 import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u53, union } from "../base/codec.ts";
 import { Malformed } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
+import { type Reader, readWhole, Writer } from "../base/layout.ts";
 import { GRANT_PREFIXES_MAX, GRANTS_PAGE_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { areCanonical } from "../store/key-ranges.ts";
@@ -37,9 +37,7 @@ export function writePrefixes(writer: Writer, prefixes: readonly string[]): Writ
 
 /** @throws Malformed, also if the grant gives no rights */
 export function decodeGrant(body: Uint8Array): Grant {
-  const reader = new Reader(body);
-  const grant = readGrant(reader);
-  reader.end();
+  const grant = readWhole(body, readGrant);
   if (grant.read.length === 0 && grant.write.length === 0) throw new Malformed("GRANT_EMPTY");
   return grant;
 }

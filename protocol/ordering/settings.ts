@@ -3,7 +3,7 @@
  * (protocol section 2).
  */
 import { Malformed } from "../base/errors.ts";
-import { decodeU32, encodeU32, Reader, Writer } from "../base/layout.ts";
+import { decodeU32, encodeU32, readWhole, Writer } from "../base/layout.ts";
 import { CLIENTS_MAX, HISTORY_BYTES, HISTORY_CHANGES, HISTORY_CHANGES_MAX, HISTORY_SECONDS } from "../base/limits.ts";
 
 export const encodeClientLimit = encodeU32;
@@ -41,9 +41,11 @@ export function encodeRetention({ seconds, changes, bytes }: Retention): Uint8Ar
 
 /** @throws Malformed */
 export function decodeRetention(body: Uint8Array): Retention {
-  const reader = new Reader(body);
-  const retention: Retention = { seconds: reader.u53(), changes: reader.u53(), bytes: reader.u53() };
-  reader.end();
+  const retention = readWhole(body, (reader) => ({
+    seconds: reader.u53(),
+    changes: reader.u53(),
+    bytes: reader.u53(),
+  }));
   if (retention.changes > HISTORY_CHANGES_MAX) throw new Malformed("HISTORY_CHANGES");
   return retention;
 }
@@ -54,9 +56,7 @@ export function encodeClientEncryption(required: boolean): Uint8Array {
 
 /** Whether clients must encrypt. @throws Malformed */
 export function decodeClientEncryption(body: Uint8Array): boolean {
-  const reader = new Reader(body);
-  const required = reader.u8();
-  reader.end();
+  const required = readWhole(body, (reader) => reader.u8());
   if (required > 1) throw new Malformed("CLIENT_ENCRYPTION");
   return required === 1;
 }

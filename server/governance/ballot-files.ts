@@ -3,6 +3,7 @@ import { mkdir, readdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { syncPath, writeSynced } from "../../platform/sync.ts";
 import { BALLOT_BYTES_MAX } from "../../protocol/governance/ballot.ts";
+import { nullOn } from "../../storage/base/files.ts";
 
 const FOLDER = "ballots";
 const STAGED = ".new";
@@ -23,17 +24,17 @@ export function ballotFiles(dataDir: string): BallotFiles {
   const remove = (name: string): Promise<void> => rm(join(folder, name), { force: true });
   return {
     async names() {
-      const names = (await readdir(folder).catch(unless("ENOENT"))) ?? [];
+      const names = (await readdir(folder).catch(nullOn("ENOENT"))) ?? [];
       for (const name of names) if (name.endsWith(STAGED)) await remove(name);
       return names.filter((name) => !name.endsWith(STAGED));
     },
     async read(name) {
       const path = join(folder, name);
-      const found = await stat(path).catch(unless("ENOENT"));
-      return found?.isFile() && found.size <= BALLOT_BYTES_MAX ? await readFile(path).catch(unless("ENOENT")) : null;
+      const found = await stat(path).catch(nullOn("ENOENT"));
+      return found?.isFile() && found.size <= BALLOT_BYTES_MAX ? await readFile(path).catch(nullOn("ENOENT")) : null;
     },
     async write(name, bytes) {
-      await mkdir(folder, { mode: 0o700 }).catch(unless("EEXIST"));
+      await mkdir(folder, { mode: 0o700 }).catch(nullOn("EEXIST"));
       try {
         await writeSynced(join(folder, name + STAGED), bytes);
         await rename(join(folder, name + STAGED), join(folder, name));
@@ -46,12 +47,5 @@ export function ballotFiles(dataDir: string): BallotFiles {
       await syncPath(dataDir);
     },
     remove,
-  };
-}
-
-function unless(code: string): (error: unknown) => null {
-  return (error) => {
-    if ((error as NodeJS.ErrnoException).code === code) return null;
-    throw error;
   };
 }

@@ -10,6 +10,7 @@ import { z } from "zod";
 import { systemCause } from "../../platform/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { tryParseJson } from "../../protocol/base/json-limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type Identity } from "../../protocol/crypto/identity.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -64,7 +65,7 @@ export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster:
     throw new QuorateError("CONFIG_INVALID", `${file} cannot be read ${systemCause(error)}`, { file }, error);
   }
   const requests = decoded(() =>
-    schema.safeParse(jsonOf(text)).data?.upgrades.map((each) => decodeRequest(crypto, fromHex(each))),
+    schema.safeParse(tryParseJson(text)).data?.upgrades.map((each) => decodeRequest(crypto, fromHex(each))),
   );
   const read = requests && !isRejection(requests) ? requests : null;
   // Another cluster's file is ignored, because opening the stores reports the mismatch more clearly.
@@ -78,12 +79,4 @@ function isOurs(crypto: Crypto, { id, view }: Cluster, request: Request): boolea
   const upgrade = upgradeIn(request);
   if (upgrade === null || request.cluster !== id) return false;
   return isAdministered(crypto, id, upgrade.signed, administratorsOf(view));
-}
-
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }

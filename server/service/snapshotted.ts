@@ -7,7 +7,7 @@
  */
 import { concat, type Digest, sameBytes } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
-import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { readWhole, Writer } from "../../protocol/base/layout.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type {
   AccessRules,
@@ -74,9 +74,7 @@ class SnapshotKeeper implements Service {
 
   load(key: string, value: Uint8Array): void {
     if (key === LENGTH_KEY) {
-      const reader = new Reader(value);
-      this.#length = reader.u53();
-      reader.end();
+      this.#length = readWhole(value, (reader) => reader.u53());
       this.#hasEntries = true;
     } else {
       const left = this.#length - this.#loaded.length * CHUNK_BYTES;

@@ -10,14 +10,16 @@ export function isMissing(cause: unknown): boolean {
   return (cause as NodeJS.ErrnoException).code === "ENOENT";
 }
 
-export async function exists(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (cause) {
-    if (isMissing(cause)) return false;
+/** For `catch`: turns the system error with this code into null, and rethrows all others. */
+export function nullOn(code: string): (cause: unknown) => null {
+  return (cause) => {
+    if ((cause as NodeJS.ErrnoException).code === code) return null;
     throw cause;
-  }
+  };
+}
+
+export async function exists(path: string): Promise<boolean> {
+  return (await inodeOf(path)) !== null;
 }
 
 /**
@@ -26,33 +28,19 @@ export async function exists(path: string): Promise<boolean> {
  */
 export async function sizeBytes(path: string): Promise<number> {
   let bytes = 0;
-  try {
-    for (const entry of await readdir(path, { withFileTypes: true })) {
-      const below = join(path, entry.name);
-      bytes += entry.isDirectory() ? await sizeBytes(below) : await shareOf(below);
-    }
-  } catch (cause) {
-    if (!isMissing(cause)) throw cause;
+  for (const entry of (await readdir(path, { withFileTypes: true }).catch(nullOn("ENOENT"))) ?? []) {
+    const below = join(path, entry.name);
+    bytes += entry.isDirectory() ? await sizeBytes(below) : await shareOf(below);
   }
   return bytes;
 }
 
 async function shareOf(path: string): Promise<number> {
-  try {
-    const { size, nlink } = await stat(path);
-    return Math.floor(size / Math.max(1, nlink));
-  } catch (cause) {
-    if (isMissing(cause)) return 0;
-    throw cause;
-  }
+  const found = await stat(path).catch(nullOn("ENOENT"));
+  return found ? Math.floor(found.size / Math.max(1, found.nlink)) : 0;
 }
 
 /** Null if the path does not exist. */
 export async function inodeOf(path: string): Promise<number | null> {
-  try {
-    return (await stat(path)).ino;
-  } catch (cause) {
-    if (isMissing(cause)) return null;
-    throw cause;
-  }
+  return (await stat(path).catch(nullOn("ENOENT")))?.ino ?? null;
 }

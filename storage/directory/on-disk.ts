@@ -13,7 +13,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ByteStore, damaged, type StoreName } from "../base/byte-store.ts";
 import type { OpenStorage } from "../base/contract.ts";
-import { exists, isMissing, sizeBytes, textOf } from "../base/files.ts";
+import { exists, isMissing, nullOn, sizeBytes, textOf } from "../base/files.ts";
 import {
   KEPT_HISTORY_NOTE,
   type KeptHistory,
@@ -24,9 +24,8 @@ import {
 import { type DiskObserver, watchedStore } from "../base/watched-store.ts";
 import { damageIn } from "../leveldb/damaged-files.ts";
 import { lockedError, systemError } from "../leveldb/errors.ts";
-import { isLockedElsewhere } from "../leveldb/lock-probe.ts";
+import { isLockedElsewhere, lockHere } from "../leveldb/lock-probe.ts";
 import { misplacedVersions, noteOrder } from "../leveldb/older-versions.ts";
-import { lockHere } from "../leveldb/own-locks.ts";
 import { QuietStore } from "../leveldb/quiet-store.ts";
 import { FILE_BYTES, SplitStore } from "../leveldb/split-store.ts";
 import { LevelStore, memtableBytes, scaleFor } from "../leveldb/store.ts";
@@ -103,13 +102,10 @@ class DataDirectory implements Directory {
   }
 
   async marker() {
-    let text: string;
-    try {
-      text = await readFile(join(this.#path, FOUNDING_MARKER), "utf8");
-    } catch (cause) {
-      if (isMissing(cause)) return null;
-      throw this.#unreadable(cause);
-    }
+    const text = await this.#try("read", () =>
+      readFile(join(this.#path, FOUNDING_MARKER), "utf8").catch(nullOn("ENOENT")),
+    );
+    if (text === null) return null;
     try {
       const { format, clusterId } = JSON.parse(text) as { format?: unknown; clusterId?: unknown };
       if (format === 1 && typeof clusterId === "string") return { cluster: latin1(fromHex(clusterId)) };
@@ -186,10 +182,6 @@ class DataDirectory implements Directory {
     }
   }
 
-  move(from: StoreDirectory, to: StoreDirectory): Promise<void> {
-    return this.#rename(from, to);
-  }
-
   async setAside(place: "journal" | "state"): Promise<string | null> {
     if (!(await this.exists(place))) return null;
     const aside = join(this.#path, ASIDE);
@@ -198,7 +190,7 @@ class DataDirectory implements Directory {
       const taken = (await readdir(aside)).map((each) => Number(new RegExp(`^${place}-(\\d+)$`).exec(each)?.[1] ?? 0));
       return join(ASIDE, `${place}-${Math.max(0, ...taken) + 1}`);
     });
-    await this.#rename(place, name);
+    await this.move(place, name);
     await this.#try("written", () => syncPath(aside));
     // Best effort: the next `setAside` retries.
     await this.#thinOut(place).catch(() => undefined);
@@ -207,10 +199,7 @@ class DataDirectory implements Directory {
 
   async keptHistory(): Promise<KeptHistory | null> {
     return this.#try("read", async () => {
-      const text = await readFile(join(this.#path, ASIDE, KEPT_HISTORY_NOTE), "utf8").catch((cause: unknown) => {
-        if (isMissing(cause)) return null;
-        throw cause;
-      });
+      const text = await readFile(join(this.#path, ASIDE, KEPT_HISTORY_NOTE), "utf8").catch(nullOn("ENOENT"));
       return text === null ? null : parseKeptHistory(text);
     });
   }
@@ -252,7 +241,7 @@ class DataDirectory implements Directory {
     return this.#try("read", () => sizeBytes(join(this.#path, what)));
   }
 
-  async #rename(from: string, to: string): Promise<void> {
+  async move(from: string, to: string): Promise<void> {
     await this.#try("written", async () => {
       const [source, target] = [join(this.#path, from), join(this.#path, to)];
       await rename(source, target).catch((cause: unknown) => {

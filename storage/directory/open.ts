@@ -75,7 +75,7 @@ class Opening {
     let state = await this.#openState();
     const known = found && (await this.#rebased(found, state));
     const { scan, sound } = known ? await this.#checkTogether(known, state) : { scan: null, sound: true };
-    if (!sound) state = await this.#stateAnew();
+    if (!sound) state = await this.#loadState();
     const remembered = scan ?? (await this.#found(state));
     if (state.installNote) await state.removeInstallNote();
     if (this.#marked) await this.#directory.removeMarker();
@@ -121,14 +121,12 @@ class Opening {
   }
 
   async #openState(): Promise<StoredState> {
-    const { founding, crypto } = this.#options;
     try {
-      this.#state = await this.#directory.open("state");
-      return await StoredState.open(this.#state, { crypto, genesis: founding.genesis });
+      return await this.#loadState();
     } catch (error) {
       if (!isDamage(error)) throw error;
       await this.#setAside("state", error.message);
-      return this.#stateAnew();
+      return this.#loadState();
     }
   }
 
@@ -158,7 +156,7 @@ class Opening {
     this.#journal = await this.#directory.open("journal");
   }
 
-  async #stateAnew(): Promise<StoredState> {
+  async #loadState(): Promise<StoredState> {
     const { founding, crypto } = this.#options;
     this.#state = await this.#directory.open("state");
     return StoredState.open(this.#state, { crypto, genesis: founding.genesis });

@@ -9,7 +9,7 @@ import { closeSync, fstatSync, openSync, read as readWithCallback } from "node:f
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { isMissing } from "../base/files.ts";
+import { isMissing, nullOn } from "../base/files.ts";
 import { isUnreadable } from "./errors.ts";
 import { type FileList, fileListIn } from "./file-list.ts";
 import { isMarkedEmpty, listLogs, logName } from "./log-files.ts";
@@ -58,7 +58,7 @@ class FileBuffer {
  */
 export async function damageIn(directory: string, { needsLastWrites = false } = {}): Promise<string | null> {
   try {
-    const names = await namesIn(directory);
+    const names = (await readdir(directory).catch(nullOn("ENOENT"))) ?? [];
     if (names.includes("CURRENT")) {
       await checkFirstLog(directory, needsLastWrites);
       await checkTables(directory);
@@ -73,15 +73,6 @@ export async function damageIn(directory: string, { needsLastWrites = false } = 
     return null;
   } catch (cause) {
     if (cause instanceof Damage) return cause.message;
-    throw cause;
-  }
-}
-
-async function namesIn(directory: string): Promise<string[]> {
-  try {
-    return await readdir(directory);
-  } catch (cause) {
-    if (isMissing(cause)) return [];
     throw cause;
   }
 }

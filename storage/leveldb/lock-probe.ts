@@ -1,16 +1,15 @@
 /** Checks whether a server has a store open, without opening or changing the store. */
 
-import { existsSync, linkSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, linkSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Level } from "level";
-import { isLockedHere } from "./own-locks.ts";
 
 /**
  * Opens an empty database whose lock file is a link to the store's: LevelDB locks the file, not its name. The
  * store must not be open in this process, or it would lose its lock.
  */
 export async function isLocked(dataDir: string, store: string): Promise<boolean> {
-  return (existsSync(dataDir) && isLockedHere(dataDir)) || isLockedElsewhere(dataDir, store);
+  return (existsSync(dataDir) && lockedHere.has(realpathSync(dataDir))) || isLockedElsewhere(dataDir, store);
 }
 
 /** Only for a store that this process does not have open, because the probe would drop its lock. */
@@ -44,4 +43,27 @@ function linkTo(target: string, path: string): void {
   } catch {
     linkSync(target, path);
   }
+}
+
+const KEY: unique symbol = Symbol.for("quorate.lockedDirectories");
+/** Shared by all copies of this module in one thread. */
+const shared = globalThis as { [KEY]?: Set<string> };
+shared[KEY] ??= new Set();
+
+/**
+ * The journals that this process has open. A POSIX lock belongs to the process, and ends when it closes any descriptor
+ * of the file. So LevelDB must never be asked to open a store twice: it would refuse, and drop the lock of the first.
+ */
+const lockedHere: Set<string> = shared[KEY];
+
+/** Returns the function that releases the directory, or null if this process has locked it already. */
+export function lockHere(dataDir: string): (() => void) | null {
+  const path = realpathSync(dataDir);
+  if (lockedHere.has(path)) return null;
+  lockedHere.add(path);
+  let isHeld = true;
+  return () => {
+    if (isHeld) lockedHere.delete(path);
+    isHeld = false;
+  };
 }

@@ -3,6 +3,7 @@
  * open at a time.
  */
 import { type FileHandle, open } from "node:fs/promises";
+import { countBefore } from "../../protocol/base/binary-search.ts";
 import { ByteView } from "../../protocol/base/bytes.ts";
 import { type BlockHandle, blockIn, footerOf, handlesIn, TABLE_FOOTER_BYTES, TRAILER_BYTES } from "./tables.ts";
 
@@ -222,16 +223,9 @@ export class TableRun {
   }
 }
 
-/** A binary search; `keys.length` if all are lower. */
+/** `keys.length` if all are lower. */
 function firstAtOrAbove(keys: readonly Buffer[], key: Uint8Array): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (Buffer.compare(keys[middle] as Buffer, key) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return countBefore(keys, (each) => Buffer.compare(each, key) < 0);
 }
 
 function endOf({ offset, size }: BlockHandle): number {

@@ -30,17 +30,13 @@ export function valueFileName(file: number): string {
 
 /** Reads values from value files. It keeps no file open between reads, so the number of files is unlimited. */
 export class ValueReader {
-  readonly #store: StoreName;
-  readonly #path: string;
-  readonly #system: ValueSystem;
+  readonly #directory: ValueDirectory;
   readonly #closed: () => boolean;
 
   /** Once `closed` returns true, a missing file is an ordinary failure, not damage. */
-  constructor({ store, path, system }: ValueDirectory, closed: () => boolean) {
-    this.#system = system;
+  constructor(directory: ValueDirectory, closed: () => boolean) {
+    this.#directory = directory;
     this.#closed = closed;
-    this.#store = store;
-    this.#path = path;
   }
 
   /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
@@ -81,20 +77,22 @@ export class ValueReader {
   }
 
   #open(file: number): ReadableFile {
-    if (this.#closed()) throw failed(this.#store, "is closed");
+    const { store, path, system } = this.#directory;
+    if (this.#closed()) throw failed(store, "is closed");
     try {
-      return this.#system.open(join(this.#path, valueFileName(file)));
+      return system.open(join(path, valueFileName(file)));
     } catch (cause) {
       throw this.#error(file, cause);
     }
   }
 
   #error(file: number, cause: unknown): QuorateError {
+    const { store, path, system } = this.#directory;
     const what = `its file ${valueFileName(file)}`;
-    if (isMissing(cause)) return damaged(this.#store, `${what} is missing`, {}, cause);
-    if (cause instanceof EndOfFile) return damaged(this.#store, `${what} is too short`);
-    if (this.#system.isUnreadable(cause, this.#path)) return damaged(this.#store, `${what} cannot be read`, {}, cause);
-    return failed(this.#store, `could not be read (${textOf(cause)})`, cause);
+    if (isMissing(cause)) return damaged(store, `${what} is missing`, {}, cause);
+    if (cause instanceof EndOfFile) return damaged(store, `${what} is too short`);
+    if (system.isUnreadable(cause, path)) return damaged(store, `${what} cannot be read`, {}, cause);
+    return failed(store, `could not be read (${textOf(cause)})`, cause);
   }
 }
 

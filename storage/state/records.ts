@@ -5,7 +5,7 @@
 import { crc32 } from "node:zlib";
 import { latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
-import { Reader, readU32, Writer, writeU32 } from "../../protocol/base/layout.ts";
+import { Reader, readU32, readWhole, Writer, writeU32 } from "../../protocol/base/layout.ts";
 import { LEVEL_ENTRY, SINCE } from "../../protocol/base/levels.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -223,10 +223,7 @@ export function encodeApplied(applied: Position, format: number): Uint8Array {
 
 /** Decodes a group record. @throws Malformed; QuorateError STORAGE_FORMAT */
 export function decodeApplied(bytes: Uint8Array): Position {
-  const reader = new Reader(bytes);
-  const applied = readApplied(reader);
-  reader.end();
-  return applied;
+  return readWhole(bytes, readApplied);
 }
 
 function readApplied(reader: Reader): Position {

@@ -29,7 +29,7 @@ import {
   sealedWithCrc,
   unseal,
 } from "./records.ts";
-import { appliedPosition, StoredState } from "./state.ts";
+import { readGroups, StoredState } from "./state.ts";
 
 /** `retain` deletes whole chunks, in writes of about this many changes. */
 const DROP_CHANGES = 4_096;
@@ -69,7 +69,7 @@ export class StoredStaging implements StagedState {
    * @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED
    */
   static async open(store: ByteStore, crypto: Crypto): Promise<StoredStaging | null> {
-    if (readInstallNote(store, crypto, "staging") || (await appliedPosition(store, crypto, "staging"))) return null;
+    if (readInstallNote(store, crypto, "staging") || (await readGroups(store, crypto, "staging"))) return null;
     return new StoredStaging(store, crypto, await chunksIn(store, crypto));
   }
 
@@ -112,7 +112,7 @@ export class StoredStaging implements StagedState {
       // rewrite.
       await this.#store.compact(NO_KEYS);
       const parts = { store: this.#store, crypto: this.#crypto, name: "staging" } as const;
-      this.#state = await StoredState.begin(parts, { applied, changes: [] });
+      this.#state = await StoredState.begin(parts, applied);
     });
     await this.#queue.close();
     return this.#state as unknown as StoredState;

@@ -80,7 +80,8 @@ interface Parts {
   readonly format: number;
 }
 
-async function readGroups(
+/** Null without a group record. @throws QuorateError STORAGE_DAMAGED, STORAGE_FORMAT, STORAGE_FAILED */
+export async function readGroups(
   store: ByteStore,
   crypto: Crypto,
   name: StoreName,
@@ -98,14 +99,6 @@ async function readGroups(
       instance: second.applied.instance,
     });
   return only ?? null;
-}
-
-/**
- * The last instance of the state, or null without a group record. @throws QuorateError STORAGE_DAMAGED, STORAGE_FORMAT,
- * STORAGE_FAILED
- */
-export async function appliedPosition(store: ByteStore, crypto: Crypto, name: StoreName): Promise<Position | null> {
-  return (await readGroups(store, crypto, name))?.applied ?? null;
 }
 
 /** Whether the snapshot contains this group's record, and therefore all earlier writes. */
@@ -168,17 +161,17 @@ export class StoredState implements StateStore {
     for await (const _ of store.chunks({ ...RANGE.contents, entriesMax: 1 })) {
       throw damaged("state", "it contains entries but no record of the last applied instance");
     }
-    return StoredState.begin(parts, { applied: { instance: 0, digest: genesis, timestampMs: 0 }, changes: [] });
+    return StoredState.begin(parts, { instance: 0, digest: genesis, timestampMs: 0 });
   }
 
   /** Writes group 0. The store may already have entries. */
   static async begin(
     parts: { store: ByteStore; crypto: Crypto; name: StoreName },
-    { applied, changes }: { applied: Position; changes: readonly Change[] },
+    applied: Position,
   ): Promise<StoredState> {
     const key = groupKey(0);
     const format = formatOf(parts.store, parts.crypto, parts.name);
-    await parts.store.write([...changes, [key, seal(parts.crypto, key, encodeApplied(applied, format))]]);
+    await parts.store.write([[key, seal(parts.crypto, key, encodeApplied(applied, format))]]);
     // Compacting an empty range only flushes the memtable, which moves the record from LevelDB's log into a table.
     await parts.store.compact(NO_KEYS);
     return new StoredState({ ...parts, group: 0, applied, notes: new Map(), installNote: null, format });

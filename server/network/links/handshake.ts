@@ -9,8 +9,8 @@
  */
 
 import { bytesOf, copyOf, type Digest, EMPTY, sameBytes, utf8 } from "../../../protocol/base/bytes.ts";
-import { decoded, isRejection, Malformed, type Rejection } from "../../../protocol/base/errors.ts";
-import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.ts";
+import { Reader, readWhole, Writer } from "../../../protocol/base/layout.ts";
 import { WIRE_VERSION } from "../../../protocol/base/limits.ts";
 import { type Crypto, equalMacs, type MacKey } from "../../../protocol/crypto/contract.ts";
 import { FrameCipher } from "../../../protocol/crypto/frame-cipher.ts";
@@ -90,21 +90,16 @@ function encodeHello(hello: HelloFields): Uint8Array {
   return writer.u32(hello.from).u32(hello.to).u8(hello.role).raw(hello.nonce).finish();
 }
 
-function decodeHello(bytes: Uint8Array): HelloFields | Rejection {
-  return decoded(() => {
-    const reader = new Reader(bytes);
-    if (reader.u32() !== MAGIC) throw new Malformed("LINK_MAGIC");
-    const hello = {
-      version: reader.u8(),
-      cluster: reader.rawLatin1(32) as Digest,
-      from: reader.u32(),
-      to: reader.u32(),
-      role: reader.u8(),
-      nonce: reader.raw(NONCE_BYTES),
-    };
-    reader.end();
-    return hello;
-  });
+function readHello(reader: Reader): HelloFields {
+  if (reader.u32() !== MAGIC) throw new Malformed("LINK_MAGIC");
+  return {
+    version: reader.u8(),
+    cluster: reader.rawLatin1(32) as Digest,
+    from: reader.u32(),
+    to: reader.u32(),
+    role: reader.u8(),
+    nonce: reader.raw(NONCE_BYTES),
+  };
 }
 
 interface LinkKeys {
@@ -159,7 +154,7 @@ export class Handshake {
 
   #receiveHello(body: Uint8Array): HandshakeStep {
     const { cluster, self } = this.#context;
-    const hello = decodeHello(body);
+    const hello = decoded(() => readWhole(body, readHello));
     if (isRejection(hello)) return { type: "fault", code: "LINK_HANDSHAKE" };
     if (hello.version !== WIRE_VERSION) return { type: "fault", code: "LINK_VERSION" };
     if (hello.cluster !== cluster) return { type: "fault", code: "LINK_CLUSTER" };

@@ -9,7 +9,7 @@ import { connect as dialTcp, type Socket } from "node:net";
 import { DIAL_OPTIONS } from "../../../platform/dial-options.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.ts";
-import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { decodeU32, Reader, readWhole, Writer } from "../../../protocol/base/layout.ts";
 import { LINK_BYTES_MAX, LINKS_PER_ANSWER_MAX, WIRE_VERSION } from "../../../protocol/base/limits.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import { FrameSplitter, framed, type LinkFaultCode } from "./frames.ts";
@@ -65,8 +65,8 @@ export class PresentationReceiver {
   receive(body: Uint8Array): PresentationStep {
     if (this.#presented) return this.#receiveLinks(body);
     this.#presented = true;
-    const presented = decodePresented(body);
-    if (presented === null) return { type: "fault", code: "LINK_HANDSHAKE" };
+    const presented = decoded(() => readWhole(body, readPresented));
+    if (isRejection(presented)) return { type: "fault", code: "LINK_HANDSHAKE" };
     if (presented.version !== WIRE_VERSION) return { type: "fault", code: "LINK_VERSION" };
     if (presented.cluster !== this.#cluster) return { type: "fault", code: "LINK_CLUSTER" };
     const newest = this.#chain.newest();
@@ -75,8 +75,8 @@ export class PresentationReceiver {
   }
 
   #receiveLinks(body: Uint8Array): PresentationStep {
-    const links = decodeLinks(body);
-    if (links === null) return { type: "fault", code: "LINK_HANDSHAKE" };
+    const links = decoded(() => readWhole(body, readLinks));
+    if (isRejection(links)) return { type: "fault", code: "LINK_HANDSHAKE" };
     return this.#chain.take(links) ? { type: "done" } : { type: "fault", code: "LINK_CHAIN" };
   }
 }
@@ -95,9 +95,9 @@ export function present(
   let answered = false;
   /** Only one answer counts: the other end may be any process, and could send endlessly. */
   const answer = (body: Uint8Array): LinkFaultCode | null => {
-    const known = answered ? null : decodeKnown(body);
+    const known = answered ? null : decoded(() => decodeU32(body));
     answered = true;
-    if (known === null) return "LINK_HANDSHAKE";
+    if (known === null || isRejection(known)) return "LINK_HANDSHAKE";
     socket.end(framed(encodeLinks(chain.from(known))));
     return null;
   };
@@ -116,25 +116,9 @@ function encodePresented({ version, cluster, newest }: Presented): Uint8Array {
   return new Writer(48).u32(MAGIC).u8(version).rawLatin1(cluster).u32(newest).finish();
 }
 
-function decodePresented(body: Uint8Array): Presented | null {
-  const presented = decoded(() => {
-    const reader = new Reader(body);
-    if (reader.u32() !== MAGIC) throw new Malformed("LINK_MAGIC");
-    const fields = { version: reader.u8(), cluster: reader.rawLatin1(32) as Digest, newest: reader.u32() };
-    reader.end();
-    return fields;
-  });
-  return isRejection(presented) ? null : presented;
-}
-
-function decodeKnown(body: Uint8Array): number | null {
-  const known = decoded(() => {
-    const reader = new Reader(body);
-    const newest = reader.u32();
-    reader.end();
-    return newest;
-  });
-  return isRejection(known) ? null : known;
+function readPresented(reader: Reader): Presented {
+  if (reader.u32() !== MAGIC) throw new Malformed("LINK_MAGIC");
+  return { version: reader.u8(), cluster: reader.rawLatin1(32) as Digest, newest: reader.u32() };
 }
 
 function encodeLinks(links: readonly Uint8Array[]): Uint8Array {
@@ -148,14 +132,8 @@ function encodeLinks(links: readonly Uint8Array[]): Uint8Array {
   return writer.finish();
 }
 
-function decodeLinks(body: Uint8Array): Uint8Array[] | null {
-  const links = decoded(() => {
-    const reader = new Reader(body);
-    const count = reader.u32();
-    if (count > LINKS_PER_ANSWER_MAX) throw new Malformed("LINKS_COUNT");
-    const found = Array.from({ length: count }, () => Uint8Array.from(reader.bytes(LINK_BYTES_MAX)));
-    reader.end();
-    return found;
-  });
-  return isRejection(links) ? null : links;
+function readLinks(reader: Reader): Uint8Array[] {
+  const count = reader.u32();
+  if (count > LINKS_PER_ANSWER_MAX) throw new Malformed("LINKS_COUNT");
+  return Array.from({ length: count }, () => Uint8Array.from(reader.bytes(LINK_BYTES_MAX)));
 }

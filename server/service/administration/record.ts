@@ -13,7 +13,7 @@
 import { partitionPoint } from "../../../protocol/base/binary-search.ts";
 import { bytesOf, type Digest, keepable } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../../protocol/base/errors.ts";
-import { Reader } from "../../../protocol/base/layout.ts";
+import { readWhole } from "../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import {
   decodeRecordEntry,
@@ -131,9 +131,7 @@ export class StatementRecord {
 
   /** @throws Malformed, including for a gap before this entry */
   load(key: string, value: Uint8Array): void {
-    const reader = new Reader(bytesOf(key.slice(RECORD_SPACE.length)));
-    const position = reader.u53();
-    reader.end();
+    const position = readWhole(bytesOf(key.slice(RECORD_SPACE.length)), (reader) => reader.u53());
     if (this.#size === 0) {
       this.#first = position;
       this.#next = position;

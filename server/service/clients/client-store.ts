@@ -5,7 +5,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../../protocol/base/errors.ts";
-import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { readWhole, Writer } from "../../../protocol/base/layout.ts";
 import { SESSION_WINDOW, SESSIONS_MAX } from "../../../protocol/base/limits.ts";
 import { newTree } from "../sorted-tree.ts";
 import { CLIENT_SPACE, META_SPACE, numberName, type ReplicatedState, SEQUENCE_SPACE } from "../state.ts";
@@ -309,9 +309,7 @@ export class ClientStore {
   load(key: string, value: Uint8Array): void {
     this.#loading = true;
     if (key === FLOOR_KEY) {
-      const reader = new Reader(value);
-      this.#floor = reader.u53();
-      reader.end();
+      this.#floor = readWhole(value, (reader) => reader.u53());
     } else if (key.startsWith(CLIENT_SPACE)) {
       this.#loadClient(key, value);
     } else if (key.startsWith(SEQUENCE_SPACE)) {
