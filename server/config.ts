@@ -293,11 +293,8 @@ function loadConfig<I>(
 }
 
 function ignored({ node }: NodeSettings, cluster: Cluster): string[] {
-  const warnings: string[] = [];
-  if (node.join !== undefined && memberOf(cluster.view, node.replica)) {
-    warnings.push(`join is ignored, because replica ${node.replica} is a member in the cluster file`);
-  }
-  return warnings;
+  if (node.join === undefined || !memberOf(cluster.view, node.replica)) return [];
+  return [`join is ignored, because replica ${node.replica} is a member in the cluster file`];
 }
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, naming the flag, the variable or the setting in the file */

@@ -15,6 +15,7 @@ import { eraseKeys, RETIRED_SUFFIX } from "./ports/erase-keys.ts";
 import { standardError } from "./ports/log-output.ts";
 import type { DriverLogger } from "./ports/logger.ts";
 import { ThrottledLogger } from "./ports/throttled-logger.ts";
+import { NEEDS_OPERATOR, START_AGAIN } from "./process/exit-code.ts";
 import { openLogger } from "./process/open-logger.ts";
 import { type RunningServer, startServer } from "./process/server.ts";
 import { stopRequest } from "./process/stop-request.ts";
@@ -24,9 +25,6 @@ import type { ServiceFactory } from "./service/contract.ts";
 const READY_POLL_MS = 50;
 /** How long the process waits at exit for its last log lines to be written. */
 const LAST_LINES_MS = 1_000;
-const EXIT_FAILED = 1;
-/** For errors that a restart cannot fix. */
-const EXIT_NEEDS_OPERATOR = 2;
 
 /** Options of `Replica.start` and `serve`. */
 export interface ReplicaOptions {
@@ -202,7 +200,7 @@ async function run(options: ReplicaOptions): Promise<number> {
       { ...code, error: String(error), stack: listFrames(error) },
       "halted: this replica cannot continue safely",
     );
-    return isLevelUnknown(error) || code.code === "CLUSTER_MISMATCH" ? EXIT_NEEDS_OPERATOR : EXIT_FAILED;
+    return isLevelUnknown(error) || code.code === "CLUSTER_MISMATCH" ? NEEDS_OPERATOR : START_AGAIN;
   }
   logger.info({ signal: typeof ended === "string" ? ended : "retired" }, "stopping");
   await replica.stop();

@@ -25,6 +25,7 @@ import {
 import { FOUNDING_LEVEL, SINCE } from "../base/levels.ts";
 import {
   DELIMITER_BYTES_MAX,
+  EARLIER_DECODED_BYTES_MAX,
   FRAME_BYTES_MAX,
   LEASES_PER_COMMAND_MAX,
   RANGE_ENTRIES_MAX,
@@ -45,7 +46,6 @@ import {
   encodePage,
   encodePut,
 } from "./flat-codec.ts";
-import { carriesLargeValue } from "./large-values.ts";
 import { NUMBER_BYTES } from "./numbered-keys.ts";
 import { PARTY_COMMANDS, PARTY_RESULTS } from "./party-commands.ts";
 
@@ -351,3 +351,20 @@ export function levelOfCommand(command: StoreCommand): number {
 
 /** The error message for an operation that cannot be decoded, or does not exist at the current level. */
 export const NO_OPERATION = "an operation of the transaction is no command";
+
+function isLarge(bytes: Uint8Array | null): boolean {
+  return bytes !== null && bytes.length > EARLIER_DECODED_BYTES_MAX;
+}
+
+/** The fields of a command that can hold a value. A transaction's operations are checked as separate commands. */
+interface ValueFields {
+  readonly type: string;
+  readonly value?: Uint8Array | null;
+  readonly payload?: Uint8Array;
+  readonly conditions?: readonly { readonly bytes: Uint8Array }[];
+}
+
+/** Below level 6, such a command is invalid (docs/internals/store.md, "Large values"). */
+function carriesLargeValue({ value, payload, conditions }: ValueFields): boolean {
+  return conditions ? conditions.some(({ bytes }) => isLarge(bytes)) : isLarge(value ?? payload ?? null);
+}

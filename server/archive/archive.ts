@@ -89,7 +89,7 @@ export class Archive {
   constructor(parts: ArchiveParts, replica: ArchivingReplica) {
     this.#parts = parts;
     this.#replica = replica;
-    const { crypto, self, signer, storage, executor, settledFrom, clock, observer } = parts;
+    const { crypto, storage, executor, clock, observer } = parts;
     this.#executedMs = executor.applied.timestampMs;
     const { view } = parts.cluster;
     const { bandwidthMbitMin } = parts.options;
@@ -110,17 +110,13 @@ export class Archive {
     this.log = new LogServer(journal, { lastFor: (to) => replica.audience.lastFor(to), ...serving });
     this.#roots = this.#compareRoots();
     this.#checkpoints = new Checkpoints({
-      crypto,
+      ...parts,
       view,
       genesis: parts.views.chain.genesis,
-      self,
-      signer,
       journal,
       state,
       period: parts.checkpointPeriod,
-      settledFrom,
       bandwidthMbitMin,
-      clock,
       port: {
         executed: () => executor.applied.instance,
         cut: (then) => replica.cut((snapshot) => then(collected(snapshot, parts.garbage))),
@@ -163,14 +159,9 @@ export class Archive {
   }
 
   #watchSplits(): SplitWatch {
-    const { crypto, cluster, self, executor, settledFrom, clock } = this.#parts;
     return new SplitWatch({
-      crypto,
-      view: cluster.view,
-      self,
-      executor,
-      settledFrom,
-      clock,
+      ...this.#parts,
+      view: this.#parts.cluster.view,
       port: {
         measure: this.#measureState,
         hasRoot: (instance) => this.status.checkpoints.computing || this.#checkpoints.whollyReadAt === instance,

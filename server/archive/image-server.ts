@@ -54,7 +54,6 @@ export class ImageServer {
   #freeUs = 0;
   #timer: (() => void) | null = null;
   #closed = false;
-  sentBytes = 0;
 
   constructor(parts: {
     images: HeldImages;
@@ -133,7 +132,6 @@ export class ImageServer {
 
   #send(to: ReplicaId, message: MessageOf<"MANIFEST"> | MessageOf<"CHUNK">): void {
     const { length } = message.type === "CHUNK" ? message.chunk : message.manifest;
-    this.sentBytes += length;
     const nowUs = this.#clock.nowUs();
     // Chunks sent without throttling, while no clients were served, do not count against the rate limit.
     const fromUs = this.#port.busy() ? Math.max(this.#freeUs, nowUs) : nowUs;

@@ -18,7 +18,7 @@ export interface RootsPort {
   wallMs(): number;
   misbehaved(replica: ReplicaId, code: string): void;
   /** Called once per member and instance. */
-  mismatch?(replica: ReplicaId, instance: number): void;
+  mismatch(replica: ReplicaId, instance: number): void;
   /** Called at most once, when a quorum of other members agrees on a root that differs from ours. */
   repair(evidence: { instance: number; replicas: readonly ReplicaId[] }): void;
 }
@@ -41,8 +41,6 @@ export class Roots {
   #repairing = false;
   /** The newest root of this process that a quorum, including this replica, has in common. */
   confirmed: StateConfirmation | null = null;
-  /** Mismatches since startup; each member counts once per instance. */
-  mismatches = 0;
 
   constructor(parts: { view: View; self: ReplicaId; verifier: Verifier; port: RootsPort }) {
     this.#view = parts.view;
@@ -135,8 +133,7 @@ export class Roots {
     for (const [replica] of against) {
       if (noticed.replicas.has(replica)) continue;
       noticed.replicas.add(replica);
-      this.mismatches += 1;
-      this.#port.mismatch?.(replica, instance);
+      this.#port.mismatch(replica, instance);
     }
     this.#judgeOurselves(instance, against);
   }

@@ -6,6 +6,7 @@
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { batchDigestOf, historyDigest } from "../../protocol/ordering/batch.ts";
 import { KEYS_END } from "../../protocol/ordering/image.ts";
@@ -51,12 +52,17 @@ export interface ScrubProgress {
 /** The position at which the scrub's next read begins; null at the end. */
 type Next<T> = { readonly next: T | null };
 
+interface ScrubParts {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly journal: Journal;
+  readonly state: StateStore;
+  readonly port: ScrubPort;
+  readonly pace?: Partial<ScrubPace> | undefined;
+}
+
 export class Scrub {
-  readonly #crypto: Crypto;
-  readonly #cluster: Digest;
-  readonly #journal: Journal;
-  readonly #state: StateStore;
-  readonly #port: ScrubPort;
+  readonly #parts: ScrubParts;
   readonly #pace: ScrubPace;
   #pass = 0;
   #store: ScrubProgress["store"] = null;
@@ -64,19 +70,8 @@ export class Scrub {
   #cancelPause: (() => void) | null = null;
   #stopped = false;
 
-  constructor(parts: {
-    crypto: Crypto;
-    cluster: Digest;
-    journal: Journal;
-    state: StateStore;
-    port: ScrubPort;
-    pace?: Partial<ScrubPace> | undefined;
-  }) {
-    this.#crypto = parts.crypto;
-    this.#cluster = parts.cluster;
-    this.#journal = parts.journal;
-    this.#state = parts.state;
-    this.#port = parts.port;
+  constructor(parts: ScrubParts) {
+    this.#parts = parts;
     this.#pace = { ...SCRUB_PACE, ...parts.pace };
   }
 
@@ -89,8 +84,8 @@ export class Scrub {
       if (this.#stopped) return;
       this.#stopped = true;
       if (error instanceof QuorateError && error.code === "STORAGE_DAMAGED") {
-        this.#port.damaged(withStore(error, this.#store ?? "state"));
-      } else this.#port.failed(error);
+        this.#parts.port.damaged(withStore(error, this.#store ?? "state"));
+      } else this.#parts.port.failed(error);
     });
   }
 
@@ -104,18 +99,18 @@ export class Scrub {
     while (!this.#stopped) {
       this.#pass += 1;
       this.#store = "journal";
-      await this.#pieces(this.#journal.base, (from) => this.#journalPiece(from));
+      await this.#pieces(this.#parts.journal.base, (from) => this.#journalPiece(from));
       this.#store = "state";
       await this.#pieces("", (from) => this.#statePiece(from));
       if (this.#stopped) return;
       this.#store = null;
-      this.#lastCompletedMs = this.#port.wallMs();
+      this.#lastCompletedMs = this.#parts.port.wallMs();
       await this.#pause(this.#pace.intervalUs);
     }
   }
 
   async #pieces<T>(from: T, read: (from: T) => Promise<Next<T>>): Promise<void> {
-    const { clock } = this.#port;
+    const { clock } = this.#parts.port;
     let at: T | null = from;
     while (at !== null && !this.#stopped) {
       const sinceUs = clock.nowUs();
@@ -127,7 +122,7 @@ export class Scrub {
 
   /** Never resolves after `stop`. */
   #pause(us: number): Promise<void> {
-    const { clock } = this.#port;
+    const { clock } = this.#parts.port;
     return new Promise((resolve) => {
       this.#cancelPause = clock.at(clock.nowUs() + us, resolve);
     });
@@ -137,36 +132,35 @@ export class Scrub {
    * Checks the next part of the journal, up to the state's last instance. Records of later instances may still be
    * replaced.
    */
-  async #journalPiece(after: {
-    instance: number;
-    digest: Digest;
-  }): Promise<Next<{ instance: number; digest: Digest }>> {
-    const { base } = this.#journal;
+  async #journalPiece(after: HistoryPoint): Promise<Next<HistoryPoint>> {
+    const { journal, state } = this.#parts;
+    const { base } = journal;
     let at = after.instance < base.instance ? base : after;
-    const to = Math.min(this.#journal.last, this.#state.applied.instance);
+    const to = Math.min(journal.last, state.applied.instance);
     if (at.instance >= to) return { next: null };
     const limits = { maxRecords: RECORDS_PER_PIECE, maxBytes: this.#pace.pieceBytes };
-    const records = await this.#journal.range({ from: at.instance + 1, to, ...limits });
+    const records = await journal.range({ from: at.instance + 1, to, ...limits });
     // `records` can be empty during a truncation, which removes records before it raises `base`. Lost records cause an
     // exception instead.
     for (const record of records) at = this.#checked(record, at);
     return { next: at };
   }
 
-  #checked(record: InstanceRecord, before: { instance: number; digest: Digest }): { instance: number; digest: Digest } {
+  #checked(record: InstanceRecord, before: HistoryPoint): HistoryPoint {
+    const { crypto, cluster } = this.#parts;
     const { instance, digest, batch, batchDigest } = record;
     if (instance !== before.instance + 1) throw damagedJournal(before.instance + 1, "an instance is missing");
-    if (batchDigestOf(this.#crypto, batch) !== batchDigest)
+    if (batchDigestOf(crypto, batch) !== batchDigest)
       throw damagedJournal(instance, "a batch does not match its digest");
-    const link = { cluster: this.#cluster, instance, previous: before.digest, batchDigest };
-    if (historyDigest(this.#crypto, link) !== digest)
+    const link = { cluster, instance, previous: before.digest, batchDigest };
+    if (historyDigest(crypto, link) !== digest)
       throw damagedJournal(instance, "the history digests do not form a chain");
     return { instance, digest };
   }
 
   async #statePiece(from: string): Promise<Next<string>> {
     let bytes = 0;
-    for await (const chunk of this.#state.chunks({ from, to: KEYS_END })) {
+    for await (const chunk of this.#parts.state.chunks({ from, to: KEYS_END })) {
       for (const [key, value] of chunk) {
         bytes += key.length + value.length;
         if (bytes >= this.#pace.pieceBytes) return { next: `${key}\0` };

@@ -37,7 +37,6 @@ import { CLIENT_HOLDER, USAGE_READ, type UsagePage, type UsageQuestion } from ".
 import { administers } from "../../protocol/ordering/view.ts";
 import { covers, isOneKey } from "../../protocol/store/key-ranges.ts";
 import type { Executor } from "../service/executor.ts";
-import { proposerCalling, proposersIn } from "./proposers.ts";
 
 export interface ReadsOptions {
   readonly crypto: Crypto;
@@ -249,4 +248,21 @@ export function presentPage(executor: Executor, question: PresentQuestion, shows
   });
   const keysOfClients = question.clients.map((client) => history?.keysOf?.(latin1(client)) ?? 0);
   return { ranges, keysOfClients, rules: executor.governed.rules?.rules.map(({ prefix }) => prefix) ?? [] };
+}
+
+/**
+ * The clients that may propose (protocol section 11, "Proposals of clients"). Null without a state, and below the level
+ * that has proposers and withdrawals.
+ */
+export function proposersIn(executor: Executor | null, nowMs: number): Proposer[] | null {
+  return executor && executor.level >= SINCE.proposers ? executor.governed.parties.proposers(nowMs) : null;
+}
+
+export function proposerCalling(
+  crypto: Crypto,
+  proposers: readonly Proposer[] | null,
+  caller: PublicKeys,
+): Proposer | undefined {
+  const client = clientIdOf(crypto, caller);
+  return proposers?.find(({ id }) => latin1(id) === client);
 }

@@ -40,21 +40,12 @@ export interface MonitorParts {
 }
 
 export class Monitor {
-  readonly #host: HostView;
-  readonly #founding: FoundingWatch;
-  readonly #voters: Voters;
-  readonly #contact: Contact;
-  readonly #self: number;
-  readonly #evidence: MonitorParts["evidence"];
-  readonly #disk: MonitorParts["disk"];
-  readonly #settings: MonitorParts["settings"];
+  readonly #parts: MonitorParts;
   readonly #reserve: DiskReserve;
   readonly #clocks: ClockAlarms;
   readonly #voting: VotingWatch;
   readonly #level: LevelAlarm;
   readonly #catchingUp: CatchingUpReport;
-  readonly #heapBytes: number;
-  readonly #logger: DriverLogger;
   #quotas: Alarm | null = null;
   #checks = 0;
   #checkingDisk = false;
@@ -63,17 +54,9 @@ export class Monitor {
   #nearTimer: NodeJS.Timeout | null = null;
   #closed = false;
 
-  constructor({ host, founding, voters, contact, evidence, config, heapBytes, disk, settings, logger }: MonitorParts) {
-    this.#logger = logger;
-    this.#disk = disk;
-    this.#settings = settings;
-    this.#host = host;
-    this.#heapBytes = heapBytes;
-    this.#founding = founding;
-    this.#voters = voters;
-    this.#contact = contact;
-    this.#self = config.replica;
-    this.#evidence = evidence;
+  constructor(parts: MonitorParts) {
+    const { config, logger } = parts;
+    this.#parts = parts;
     this.#reserve = new DiskReserve(config.dataDir, config.diskReserveBytes);
     this.#clocks = new ClockAlarms(logger);
     this.#voting = new VotingWatch(logger);
@@ -82,20 +65,21 @@ export class Monitor {
   }
 
   get alarms(): readonly Alarm[] {
-    const level = this.#level.alarmIn(this.#host.stage);
-    const alarms = [...this.#clocks.list, this.#voting.alarm, this.#contact.alarm, this.#quotas, level];
+    const level = this.#level.alarmIn(this.#parts.host.stage);
+    const alarms = [...this.#clocks.list, this.#voting.alarm, this.#parts.contact.alarm, this.#quotas, level];
     return alarms.filter((alarm) => alarm !== null);
   }
 
   get cutOff(): boolean {
-    return this.#contact.alarm !== null;
+    return this.#parts.contact.alarm !== null;
   }
 
   /** Resolves after the first disk check and the first check that the cluster can start. */
   async start(): Promise<void> {
+    const { host, evidence, founding } = this.#parts;
     await this.#checkDisk();
-    await this.#evidence.refresh();
-    this.#founding.check(this.#host);
+    await evidence.refresh();
+    founding.check(host);
     this.#timer = setInterval(() => this.#check(), CHECK_MS);
   }
 
@@ -106,48 +90,51 @@ export class Monitor {
   }
 
   #check(): void {
+    const { host, founding, contact, voters, disk, config } = this.#parts;
+    const { stage } = host;
     this.#checks++;
-    const { stage } = this.#host;
-    if (stage.type === "replica") stage.replica.space.diskStalled = this.#disk.stalled;
-    this.#host.checkHeap();
-    this.#host.checkInvitations();
-    this.#founding.check(this.#host);
-    this.#contact.check(surroundingsIn(stage, this.#self), Date.now());
-    this.#voters.check(this.#host, performance.now());
+    if (stage.type === "replica") stage.replica.space.diskStalled = disk.stalled;
+    host.checkHeap();
+    host.checkInvitations();
+    founding.check(host);
+    contact.check(surroundingsIn(stage, config.replica), Date.now());
+    voters.check(host, performance.now());
     if (this.#checks % 2 === 0) this.#checkEverySecond();
     void this.#checkDisk();
   }
 
   #checkEverySecond(): void {
-    const { stage, recovery } = this.#host;
+    const { host, settings, evidence, heapBytes, logger } = this.#parts;
+    const { stage, recovery } = host;
     const replica = stage.type === "replica" ? stage.replica : null;
     const wallMs = Date.now();
     this.#voting.check({ state: stateOf(stage), nowMs: performance.now(), wallMs });
     this.#clocks.check(replica?.core.time ?? null, wallMs);
     this.#level.check(stage, wallMs);
-    const sizes = { diskBytes: this.#reserve.sizeBytes, heapBytes: this.#heapBytes };
+    const sizes = { diskBytes: this.#reserve.sizeBytes, heapBytes };
     const sinceMs = this.#quotas?.sinceMs ?? wallMs;
     if (stage.type === "replica") this.#quotas = quotaAlarm(stage.executor, { sinceMs, ...sizes });
-    if (stage.type === "replica") this.#settings.check({ level: stage.executor.level, diskBytes: sizes.diskBytes });
-    this.#host.checkRecovery();
+    if (stage.type === "replica") settings.check({ level: stage.executor.level, diskBytes: sizes.diskBytes });
+    host.checkRecovery();
     this.#catchingUp.update(replica ? recovery : null);
-    replica?.archive.checkSpace(this.#host.diskLow);
+    replica?.archive.checkSpace(host.diskLow);
     replica?.guard(() => {
       const raised = replica.archive.checkSplit();
-      if (raised) this.#logger.error({ code: raised.code }, raised.detail);
+      if (raised) logger.error({ code: raised.code }, raised.detail);
     });
     void this.#checkStores();
-    if (this.#evidence.alarm) void this.#evidence.refresh();
+    if (evidence.alarm) void evidence.refresh();
   }
 
   /** Checks never overlap, so a hanging disk blocks only one thread. */
   async #checkDisk(): Promise<void> {
+    const { host, disk } = this.#parts;
     if (this.#checkingDisk) return;
     this.#checkingDisk = true;
-    this.#host.diskLow = await this.#disk.during("stat", null, this.#reserve.isTouched());
-    this.#host.diskLowOn = this.#reserve.shortage;
+    host.diskLow = await disk.during("stat", null, this.#reserve.isTouched());
+    host.diskLowOn = this.#reserve.shortage;
     this.#checkingDisk = false;
-    const { stage, diskLow } = this.#host;
+    const { stage, diskLow } = host;
     if (stage.type === "replica") stage.replica.archive.reclaim.guard(diskLow, this.#reserve.freeBytes);
     if (!this.#reserve.isNear || this.#closed) return;
     this.#nearTimer ??= setTimeout(() => {
@@ -160,7 +147,7 @@ export class Monitor {
     if (this.#checkingStores) return;
     this.#checkingStores = true;
     try {
-      await this.#host.checkStores();
+      await this.#parts.host.checkStores();
     } finally {
       this.#checkingStores = false;
     }

@@ -37,7 +37,7 @@ export class AdminEndpoint {
   static async open(options: AdminEndpointOptions, listen: Listen): Promise<AdminEndpoint> {
     const endpoint = new AdminEndpoint(options, listen);
     try {
-      endpoint.#open = { admin: await openAt(options, listen), listen };
+      endpoint.#open = { admin: await openAdmin({ ...options, listen }), listen };
     } catch (error) {
       if (!isAwaited(error)) throw error;
       options.logger.warn({}, `waiting for the admin port's address to become available: ${(error as Error).message}`);
@@ -72,7 +72,7 @@ export class AdminEndpoint {
     if (listen.host === before?.listen.host && listen.port === before.listen.port) return portAlarm.clear("admin");
     let next: Admin;
     try {
-      next = await openAt(this.#options, listen);
+      next = await openAdmin({ ...this.#options, listen });
     } catch (error) {
       portAlarm.raise("admin", error as Error);
       if (first)
@@ -99,9 +99,4 @@ export class AdminEndpoint {
     if (this.#retry) clearTimeout(this.#retry);
     await this.#open?.admin.close();
   }
-}
-
-function openAt(options: AdminEndpointOptions, listen: Listen): Promise<Admin> {
-  const { logger: _logger, portAlarm: _portAlarm, ...rest } = options;
-  return openAdmin({ ...rest, listen });
 }

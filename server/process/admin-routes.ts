@@ -5,7 +5,7 @@ import type { ServerConfig } from "../config.ts";
 import { ballotFiles } from "../governance/ballot-files.ts";
 import { BallotStore } from "../governance/ballot-store.ts";
 import { proposalCounter } from "../governance/pending-proposals.ts";
-import { proposersIn } from "../governance/proposers.ts";
+import { proposersIn } from "../governance/reads.ts";
 import { governanceRoutes } from "../governance/routes.ts";
 import type { Monitor } from "../health/monitor.ts";
 import { Health } from "../health/status.ts";

@@ -1,8 +1,8 @@
 /** The exit code of kv-server after an error. Service managers restart it after 1, but not after 2. */
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 
-const START_AGAIN = 1;
-const NEEDS_OPERATOR = 2;
+export const START_AGAIN = 1;
+export const NEEDS_OPERATOR = 2;
 
 /**
  * Errors that may be gone after a restart: another process holds a port or the directory, or a disk does not respond.

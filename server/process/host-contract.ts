@@ -7,13 +7,12 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
-import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
 import type { Start } from "../consensus/agreement/restart.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
-import type { Gateway, TimedLinks } from "../network/base/contract.ts";
+import type { Gateway, LinkEvents, TimedLinks } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { DriverObserver } from "../ports/observer.ts";
@@ -35,11 +34,8 @@ export interface Peers {
   readonly others: readonly Member[];
 }
 
-export interface LinkListener {
+export interface LinkListener extends Pick<LinkEvents, "onProgress" | "onConnected" | "onDisconnected"> {
   onMessage(from: ReplicaId, message: Message | Rejection, bytes: number): void;
-  onProgress(from: ReplicaId, progress: Progress): void;
-  onConnected(peer: ReplicaId): void;
-  onDisconnected(peer: ReplicaId): void;
 }
 
 /** What a replica keeps in memory from one view to the next. Everything else is on disk. */

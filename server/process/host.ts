@@ -77,7 +77,7 @@ export class Host implements HostView {
   #tail: LogTail | null = null;
   readonly #disk: DiskWatch;
   #diskUse: DiskUse = { journalBytes: 0, stateBytes: 0, asideBytes: 0, stagingBytes: 0 };
-  readonly #views: Views;
+  readonly views: Views;
   readonly #invitations: Invitations;
   /** Invited replicas to which links may be open. */
   readonly #guests = new Set<ReplicaId>();
@@ -96,16 +96,12 @@ export class Host implements HostView {
     this.#repairs = new Repairs(parts, this.#lasting);
     this.#rollback = new Rollback(parts.logger, this.#lasting);
     this.#invitations = new Invitations(crypto, cluster.id);
-    this.#views = new Views({
+    this.views = new Views({
       crypto,
       genesis: cluster.view,
       nowUs: () => clock.nowUs(),
       misbehaved: (from) => observer.fault("message", from, "LINK_INVALID"),
     });
-  }
-
-  get views(): Views {
-    return this.#views;
   }
 
   get stage(): Stage {
@@ -169,7 +165,7 @@ export class Host implements HostView {
    */
   knows(keys: PublicKeys): boolean {
     const { crypto, cluster, clock } = this.#parts;
-    if (this.#views.administers(keys.signKey) || this.#views.isMember(keys.signKey)) return true;
+    if (this.views.administers(keys.signKey) || this.views.isMember(keys.signKey)) return true;
     const client = clientIdOf(crypto, keys);
     const stage = this.#stage;
     if (stage.type === "replica") return stage.executor.screening.permits(client, clock.wallMs());
@@ -257,11 +253,12 @@ export class Host implements HostView {
   // ---- one stage after the other
 
   async #run(): Promise<void> {
+    const { cluster, self, openStorage } = this.#parts;
     while (!this.#interruption.stopped) {
       let storage: Storage | null = null;
       let why: Closing;
       try {
-        storage = await this.#open();
+        storage = await openStorage({ cluster: cluster.id, replica: self, genesis: cluster.genesis });
         why = await this.#runStages(storage);
         // The fetched state was confirmed only by a trial of the next batch, which is now decided. The replica may have
         // loaded false entries, so that batch is executed apart from it, and the result is loaded anew (decision 021).
@@ -276,17 +273,12 @@ export class Host implements HostView {
     this.#stage = { type: "ended" };
   }
 
-  #open(): Promise<Storage> {
-    const { cluster, self, openStorage } = this.#parts;
-    return openStorage({ cluster: cluster.id, replica: self, genesis: cluster.genesis });
-  }
-
   async #runStages(storage: Storage): Promise<Closing> {
     let next = await this.#firstStage(storage);
     while (next.type !== "close") {
       const { journal } = storage;
       await this.#rollback.write(storage);
-      await requireOtherMembers({ parts: this.#parts, views: this.#views, journal, interruption: this.#interruption });
+      await requireOtherMembers({ parts: this.#parts, views: this.views, journal, interruption: this.#interruption });
       const ending = await (next.type === "transfer" ? this.#transfer(storage) : this.#replicate(storage, next.kept));
       this.#stage = { type: "opening" };
       // The record of a rollback is on disk now, except after a failure or on a full disk.
@@ -306,7 +298,7 @@ export class Host implements HostView {
     const { journal, state } = storage;
     this.#repairs.opened(storage.repairs);
     this.#lasting.keptHistory = await storage.keptHistory();
-    await this.#views.load(storage);
+    await this.views.load(storage);
     if (this.#tail) await journalTail(this.#parts.crypto, journal, this.#tail);
     this.#tail = null;
     const founded = await found?.(storage);
@@ -325,7 +317,7 @@ export class Host implements HostView {
     const { logger } = this.#parts;
     switch (ending.type) {
       case "view":
-        logger.info({ view: this.#views.chain.newest.id }, "view ended; switching to the next view");
+        logger.info({ view: this.views.chain.newest.id }, "view ended; switching to the next view");
         return { type: "replica", kept: ending.kept };
       case "transfer":
         logger.info(
@@ -431,9 +423,9 @@ export class Host implements HostView {
     return this.#interruption.during((interrupted) =>
       transferStage({
         parts: this.#parts,
-        views: this.#views,
+        views: this.views,
         storage,
-        peers: this.#peersOf(this.#views.chain.newest),
+        peers: this.#peersOf(this.views.chain.newest),
         transfersWithoutCheckpoint: this.#transfersWithoutCheckpoint,
         patience: this.#patienceNow(),
         interrupted,
@@ -446,7 +438,7 @@ export class Host implements HostView {
   #replicate(storage: Storage, kept: Kept | null): Promise<StageEnding> {
     return replicaStage({
       parts: this.#parts,
-      views: this.#views,
+      views: this.views,
       storage,
       kept,
       rollback: this.#rollback,
@@ -471,14 +463,14 @@ export class Host implements HostView {
 
   /** The members, former members that may not know this view yet, and invited replicas. */
   #peersOf(view: View): Peers {
-    const { chain } = this.#views;
+    const { chain } = this.views;
     const former = formerMembers(chain, view);
     const invited = this.#invitations.at(this.clusterMs, chain.newest).filter(({ id }) => !memberOf(view, id));
     return { view, others: [...former, ...invited] };
   }
 
   invite(bytes: Uint8Array): boolean {
-    const member = this.#invitations.take(bytes, this.#views.chain.newest, this.clusterMs);
+    const member = this.#invitations.take(bytes, this.views.chain.newest, this.clusterMs);
     const stage = this.#stage;
     if (member && (stage.type === "replica" || stage.type === "transfer")) stage.links.admit(member);
     if (member) this.#guests.add(member.id);
@@ -488,7 +480,7 @@ export class Host implements HostView {
   checkInvitations(): void {
     const stage = this.#stage;
     if (stage.type !== "replica" && stage.type !== "transfer") return;
-    const { newest } = this.#views.chain;
+    const { newest } = this.views.chain;
     const invited = this.#invitations.at(this.clusterMs, newest);
     for (const guest of this.#guests) {
       if (invited.some(({ id }) => id === guest)) continue;

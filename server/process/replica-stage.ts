@@ -105,12 +105,8 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
 
 async function opened({ parts, storage, views }: ReplicaStageOptions, trees: Trees): Promise<Recovered> {
   const listener = trees.isEmpty ? undefined : trees;
-  const { crypto, cluster, service, levelNewest, clientLimits, heap, garbage } = parts;
-  const recovered = await recover(
-    { crypto, cluster, storage, service, levelNewest, clientLimits, heap, garbage, listener },
-    views.chain,
-  );
-  garbage?.collect();
+  const recovered = await recover({ ...parts, storage, listener }, views.chain);
+  parts.garbage?.collect();
   return recovered;
 }
 

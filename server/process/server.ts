@@ -20,12 +20,12 @@ import { kvService } from "../service/kv-service.ts";
 import { readCharter } from "../snapshot/charter-state.ts";
 import { AdminEndpoint } from "./admin-endpoint.ts";
 import { createAdminRoutes } from "./admin-routes.ts";
+import { markService, refuseOtherService, type ServiceKind } from "./data-place.ts";
 import type { Host } from "./host.ts";
 import { listenAt } from "./listen-at.ts";
 import { OwnPorts } from "./own-ports.ts";
 import { openProcessParts, type ProcessParts } from "./process-parts.ts";
 import { createHost, type ServerParts } from "./real-host.ts";
-import { markService, refuseOtherService, type ServiceKind } from "./service-mark.ts";
 
 /** How long a clean stop waits for pending requests. */
 const DRAIN_MS = 1_000;

@@ -3,7 +3,6 @@
  * Meanwhile it serves only what peers need to start: view links and its records of their votes.
  */
 import { isRejection, type Rejection } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
@@ -46,29 +45,12 @@ function chooseSources({ views, storage, peers: { view }, transfersWithoutCheckp
 
 function buildTransfer(
   options: TransferStageOptions,
-  given: Pick<TransferParts, "diskFreeBytes" | "send" | "fault">,
+  given: Pick<TransferParts, "send" | "fault"> & { readonly diskFreeBytes: number | undefined },
 ): Transfer {
-  const { parts, views, storage } = options;
-  const { self, crypto, service, clientLimits, garbage, heap, clock, verifier, logger } = parts;
-  return new Transfer({
-    cluster: { ...parts.cluster, view: chooseSources(options) },
-    views,
-    self,
-    crypto,
-    storage,
-    service,
-    levelNewest: parts.levelNewest ?? LEVEL_NEWEST,
-    clientLimits,
-    bandwidthMbitMin: parts.options.bandwidthMbitMin,
-    rendezvousBytesMin: parts.rendezvousBytesMin,
-    patience: options.patience,
-    garbage,
-    heap,
-    clock,
-    verifier,
-    logger,
-    ...given,
-  });
+  const { parts, views, storage, patience } = options;
+  const cluster = { ...parts.cluster, view: chooseSources(options) };
+  const { bandwidthMbitMin } = parts.options;
+  return new Transfer({ ...parts, ...given, cluster, views, storage, bandwidthMbitMin, patience });
 }
 
 /**
@@ -112,21 +94,21 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     // A starting replica cannot vote until enough members have answered, so it must not have to wait for this transfer.
     // There is no `memory` if the journal may be incomplete, and a removed member must learn nothing new.
     if (message.type === "FETCH_OFFER" && memory && !removals.has(from)) send(from, memory(from));
-    transfer.onMessage(from, message);
+    transfer.input({ type: "message", from, message });
   };
   links = await openLinks(
     {
       onMessage,
-      onProgress: (from, progress) => transfer.onProgress(from, progress),
-      onConnected: (peer) => transfer.onConnected(peer),
-      onDisconnected: (peer) => transfer.onDisconnected(peer),
+      onProgress: (from, progress) => transfer.input({ type: "progress", from, progress }),
+      onConnected: (peer) => transfer.input({ type: "connected", peer }),
+      onDisconnected: (peer) => transfer.input({ type: "disconnected", peer }),
     },
     peers,
   );
   options.running(transfer, links);
   let installed = false;
   try {
-    for (const peer of links.connected()) transfer.onConnected(peer);
+    for (const peer of links.connected()) transfer.input({ type: "connected", peer });
     const accepted = await Promise.race([transfer.start(), retirement.retired, interrupted]);
     if (accepted === "retired") return { type: "retired" };
     if (!accepted) return { type: transfer.needless ? "needless" : "stopped" };

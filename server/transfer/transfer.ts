@@ -10,7 +10,6 @@ import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
-import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { TransferPhase, TransferProgress } from "../../protocol/status.ts";
 import type { Storage } from "../../storage/base/contract.ts";
@@ -39,7 +38,7 @@ export interface TransferParts {
   readonly crypto: Crypto;
   readonly storage: Storage;
   readonly service: ServiceFactory;
-  readonly levelNewest: number;
+  readonly levelNewest?: number | undefined;
   readonly clientLimits?: StagingOptions["clientLimits"];
   readonly heap?: StagingOptions["heap"];
   readonly bandwidthMbitMin: number;
@@ -81,21 +80,15 @@ export class Transfer {
 
   constructor(parts: TransferParts) {
     this.#parts = parts;
-    const { cluster, views, self, crypto, clock, bandwidthMbitMin, rendezvousBytesMin, patience, diskFreeBytes } =
-      parts;
+    const { cluster, views, clock, logger } = parts;
     const { genesis } = views.chain;
     const viewAt = (instance: number): View => views.chain.at(instance);
     this.#pure = new StateTransfer({
+      ...parts,
       view: cluster.view,
       viewAt,
       genesis,
-      debug: parts.logger.debug?.bind(parts.logger),
-      self,
-      crypto,
-      bandwidthMbitMin,
-      rendezvousBytesMin,
-      patience,
-      diskFreeBytes,
+      debug: logger.debug?.bind(logger),
     });
     this.#staging = new Staging(parts);
     this.#startedMs = clock.wallMs();
@@ -131,7 +124,7 @@ export class Transfer {
     // If the journal begins above the state, only a checkpoint can close the gap between them.
     const optional = instance >= journal.base.instance;
     const { held, suspects } = this.#staging;
-    this.#input({ type: "started", nowUs: this.#parts.clock.nowUs(), instance, optional, held, suspects });
+    this.input({ type: "started", nowUs: this.#parts.clock.nowUs(), instance, optional, held, suspects });
     this.#tick();
     return ended;
   }
@@ -144,30 +137,13 @@ export class Transfer {
     await this.#staging.close();
   }
 
-  /** `from` is authenticated. The message must not refer to memory that is reused. */
-  onMessage(from: ReplicaId, message: Message): void {
-    this.#input({ type: "message", from, message });
-  }
-
-  onProgress(from: ReplicaId, progress: Progress): void {
-    this.#input({ type: "progress", from, progress });
-  }
-
-  onConnected(peer: ReplicaId): void {
-    this.#input({ type: "connected", peer });
-  }
-
-  onDisconnected(peer: ReplicaId): void {
-    this.#input({ type: "disconnected", peer });
-  }
-
   // ---- inputs
 
   #tick(): void {
     if (!this.#running) return;
     const { clock } = this.#parts;
     const nowUs = clock.nowUs();
-    this.#input({ type: "tick", nowUs });
+    this.input({ type: "tick", nowUs });
     // The tick may have ended the transfer, which must not leave a timer behind.
     if (!this.#running) return;
     this.#pace.sample(nowUs, this.#pure.state);
@@ -175,8 +151,11 @@ export class Transfer {
     this.#cancelTick = clock.at(nowUs + TICK_US, () => this.#tick());
   }
 
-  /** Inputs that an effect triggers synchronously are queued, because `step` is not reentrant. */
-  #input(input: TransferInput): void {
+  /**
+   * Inputs that an effect triggers synchronously are queued, because `step` is not reentrant. A message's sender is
+   * authenticated, and the message must not refer to memory that is reused.
+   */
+  input(input: TransferInput): void {
     // The links deliver messages before `start` has opened the staged state, and after the end. Early ones can be
     // dropped, because the transfer begins by asking all members.
     if (!this.#settle || !this.#running) return;
@@ -205,7 +184,7 @@ export class Transfer {
         send(effect.to, effect.message);
         return;
       case "verify":
-        verifier(effect.checks, (valid) => this.#input({ type: "verified", ticket: effect.ticket, valid }));
+        verifier(effect.checks, (valid) => this.input({ type: "verified", ticket: effect.ticket, valid }));
         return;
       case "chosen": {
         const { instance, bytes } = effect.header;
@@ -257,7 +236,7 @@ export class Transfer {
         if (report?.type === "unusable" && report.error) {
           this.#parts.logger.warn({ err: addSources(report.error) }, "the fetched state is unusable");
         }
-        if (report) this.#input(report);
+        if (report) this.input(report);
       }
     } catch (error) {
       this.#end({ error });

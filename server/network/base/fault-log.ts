@@ -5,6 +5,8 @@
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
+const PERIOD_MS = 60_000;
+
 export interface Fault {
   readonly source: "link" | "gateway" | "message";
   /** Null for an unauthenticated sender, which is then identified by its address without the port. */
@@ -25,8 +27,6 @@ export interface FaultLogOptions {
   readonly count: (fault: Fault) => void;
   /** A monotonic clock, in milliseconds. */
   readonly now: () => number;
-  /** One minute by default. */
-  readonly periodMs?: number;
   /** 1,024 by default. Further kinds are not logged until a remembered one expires. */
   readonly kindsMax?: number;
 }
@@ -38,13 +38,11 @@ interface Kind {
 
 export class FaultLog {
   readonly #options: FaultLogOptions;
-  readonly #periodMs: number;
   readonly #kindsMax: number;
   readonly #kinds = new Map<string, Kind>();
 
   constructor(options: FaultLogOptions) {
     this.#options = options;
-    this.#periodMs = options.periodMs ?? 60_000;
     this.#kindsMax = options.kindsMax ?? 1_024;
   }
 
@@ -72,7 +70,7 @@ export class FaultLog {
       { source, from, code, remote, ...client, suppressed: kind.suppressed },
       `refused: ${name}`,
     );
-    kind.quietUntilMs = nowMs + this.#periodMs;
+    kind.quietUntilMs = nowMs + PERIOD_MS;
     kind.suppressed = 0;
   }
 

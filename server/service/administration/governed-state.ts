@@ -16,10 +16,23 @@ type Parts = Pick<
 >;
 
 export class GovernedState {
+  readonly grants: Grants;
+  readonly parties: Pick<
+    Parties,
+    "proposers" | "parties" | "isManaged" | "managedBy" | "managesClients" | "hasExpired"
+  >;
+  readonly names: Pick<Names, "get" | "all" | "after">;
+  readonly record: Pick<StatementRecord, "first" | "next" | "positionOf" | "read">;
+  readonly statements: Pick<Administration, "number" | "floor" | "verdictOn">;
   readonly #parts: Parts;
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    this.grants = parts.grants;
+    this.parties = parts.parties;
+    this.names = parts.names;
+    this.record = parts.record;
+    this.statements = parts.administration;
   }
 
   get clients(): number {
@@ -42,10 +55,6 @@ export class GovernedState {
     return this.#parts.settings.encryption.value;
   }
 
-  get grants(): Grants {
-    return this.#parts.grants;
-  }
-
   /** The client that is charged for this client's usage: its parent, or itself. */
   accountOf(client: Digest): Digest {
     return this.#parts.parties.accountOf(client);
@@ -58,21 +67,5 @@ export class GovernedState {
 
   get successors(): StoreResultOf<"succession">["successors"] {
     return this.#parts.shared?.succession?.().successors ?? [];
-  }
-
-  get parties(): Pick<Parties, "proposers" | "parties" | "isManaged" | "managedBy" | "managesClients" | "hasExpired"> {
-    return this.#parts.parties;
-  }
-
-  get names(): Pick<Names, "get" | "all" | "after"> {
-    return this.#parts.names;
-  }
-
-  get record(): Pick<StatementRecord, "first" | "next" | "positionOf" | "read"> {
-    return this.#parts.record;
-  }
-
-  get statements(): Pick<Administration, "number" | "floor" | "verdictOn"> {
-    return this.#parts.administration;
   }
 }

@@ -842,7 +842,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "11: a proposer sees only its own proposals",
     foundBy: "test/unit/governance/client-proposals.test.ts",
-    file: "server/governance/ballot-routes.ts",
+    file: "server/governance/routes.ts",
     find: "ids.has(id)",
     replace: "true",
   },

@@ -169,7 +169,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "large values: below level 6, a command with one is no command",
     foundBy: "test/unit/service/store/level-6.test.ts",
-    file: "protocol/store/large-values.ts",
+    file: "protocol/store/store-commands.ts",
     find: "bytes.length > EARLIER_DECODED_BYTES_MAX",
     replace: "bytes.length > 2 * EARLIER_DECODED_BYTES_MAX",
   },

@@ -106,7 +106,6 @@ describe("serving a checkpoint for state transfer", () => {
     expect(chunks.map(({ chunk }) => chunk.length)).toEqual(manifest.map(({ bytes }) => bytes));
     const all = chunks.flatMap(({ chunk }) => decodeChunk(chunk));
     expect(all.map(([key]) => key)).toEqual([...entries.keys()]);
-    expect(world.server.sentBytes).toBe(image.header.bytes + message.manifest.length);
     expect(world.errors).toEqual([]);
   });
 

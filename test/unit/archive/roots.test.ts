@@ -22,6 +22,8 @@ class World {
   ms = 1_000;
   readonly roots: Roots;
 
+  mismatches = 0;
+
   constructor(n: number) {
     this.roots = new Roots({
       view: viewOfSize(n),
@@ -33,6 +35,7 @@ class World {
       port: {
         wallMs: () => this.ms++,
         misbehaved: (replica, code) => this.faults.push([replica, code]),
+        mismatch: () => this.mismatches++,
         repair: (evidence) => this.repairs.push(evidence),
       },
     });
@@ -57,13 +60,13 @@ describe("checkpoint root hashes from other replicas", () => {
     const world = new World(4);
     world.ours(16, "a");
     world.say(1, 16, "a");
-    expect([world.roots.alarms(), world.roots.mismatches]).toEqual([[], 0]);
+    expect([world.roots.alarms(), world.mismatches]).toEqual([[], 0]);
     world.say(2, 16, "b");
     world.say(2, 16, "b");
     world.say(3, 32, "c");
-    expect(world.roots.mismatches).toBe(1);
+    expect(world.mismatches).toBe(1);
     world.ours(32, "d");
-    expect(world.roots.mismatches).toBe(2);
+    expect(world.mismatches).toBe(2);
     expect(world.roots.alarms()).toEqual([
       {
         code: "ROOT_MISMATCH",
@@ -83,7 +86,7 @@ describe("checkpoint root hashes from other replicas", () => {
     const world = new World(4);
     world.ours(16, "a");
     world.roots.received(1, 0, signed(1, 16, "b"));
-    expect(world.roots.mismatches).toBe(0);
+    expect(world.mismatches).toBe(0);
     world.roots.received(2, 0, signed(3, 16, "b"));
     world.roots.received(3, 0, { ...signed(3, 16, "b"), instance: 17 });
     world.roots.received(0, 0, signed(0, 16, "b"));
@@ -95,7 +98,7 @@ describe("checkpoint root hashes from other replicas", () => {
       [2, "ROOT_SIGNATURE"],
       [3, "ROOT_SIGNATURE"],
     ]);
-    expect(world.roots.mismatches).toBe(1);
+    expect(world.mismatches).toBe(1);
     expect(world.roots.rootOf(1, 16)).toBe(rootNamed("b"));
     expect(world.roots.rootOf(2, 16)).toBeNull();
   });
@@ -146,7 +149,7 @@ describe("self-repair of a replica with a diverged state", () => {
         for (let replica = f + 1; replica < n; replica++) world.say(replica, instance, "true");
       }
       expect(world.repairs).toEqual([]);
-      expect(world.roots.mismatches).toBe(10 * f);
+      expect(world.mismatches).toBe(10 * f);
       expect(world.roots.alarms()).toHaveLength(1);
     });
   }

@@ -38,7 +38,7 @@ import { decodeRequest } from "../../../protocol/ordering/request.ts";
 import type { Member, View } from "../../../protocol/ordering/view.ts";
 import type { BallotFiles } from "../../../server/governance/ballot-files.ts";
 import { BallotStore } from "../../../server/governance/ballot-store.ts";
-import { proposersIn } from "../../../server/governance/proposers.ts";
+import { proposersIn } from "../../../server/governance/reads.ts";
 import { governanceRoutes } from "../../../server/governance/routes.ts";
 import { Invitations } from "../../../server/membership/invitations.ts";
 import { crypto, memberFrom, Reconfigured } from "../protocol/view-fixture.ts";

@@ -134,7 +134,7 @@ function setUp(setups: readonly Partial<PeerOptions>[], storage = new FakeStorag
     send: (to, message) => {
       clock.defer(() => {
         const answer = peers[to]?.answer(message);
-        if (answer) transfer.onMessage(to, answer);
+        if (answer) transfer.input({ type: "message", from: to, message: answer });
       });
     },
     fault: (from, code) => faults.push(`${from} ${code}`),
