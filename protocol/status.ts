@@ -3,6 +3,7 @@
  * a `ReportedStatus`, which is bounded because a replica may lie.
  */
 import { z } from "zod";
+import { tryParseJson } from "./base/json-limits.ts";
 import { ADMINISTRATORS_MAX, KEY_BYTES_MAX, REPLICAS_MAX } from "./base/limits.ts";
 import { MIRRORED_MAX } from "./config/mirrored.ts";
 import { keySchema } from "./membership/cluster.ts";
@@ -211,11 +212,7 @@ export type TransferPhase = "offers" | "checkpoint" | "log" | "verify" | "instal
 export type TransferProgress = RecoveryStatus & { readonly phase: TransferPhase };
 
 export function parseStatus(text: string): ReportedStatus | null {
-  try {
-    return statusSchema.parse(JSON.parse(text));
-  } catch {
-    return null;
-  }
+  return statusSchema.safeParse(tryParseJson(text)).data ?? null;
 }
 
 /** A problem that an operator should look at. */

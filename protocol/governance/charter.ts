@@ -10,7 +10,7 @@
 import * as z from "zod/mini";
 import { type Digest, fromHex, hex, latin1, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
-import { JSON_VALUES_MAX, jsonExcess, longList } from "../base/json-limits.ts";
+import { JSON_VALUES_MAX, jsonExcess, longList, tryParseJson } from "../base/json-limits.ts";
 import { Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, RULES_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
@@ -160,11 +160,7 @@ export function charterText(charter: Charter): string {
 /** Returns null if the text is not a charter. The caller must check it against the cluster file. */
 export function charterIn(text: string): Charter | null {
   if (jsonExcess(text, JSON_VALUES_MAX + text.length / KEPT_VALUE_LENGTH_MIN) !== null) return null;
-  try {
-    return charterSchema.parse(JSON.parse(text));
-  } catch {
-    return null;
-  }
+  return charterSchema.safeParse(tryParseJson(text)).data ?? null;
 }
 
 export function charteredClusterFile(crypto: Crypto, charter: Charter): ClusterFile {

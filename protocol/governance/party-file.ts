@@ -11,7 +11,7 @@ import { SINCE } from "../base/levels.ts";
 import type { Crypto, Signer } from "../crypto/contract.ts";
 import { clientIdOf, type Identity, type PublicKeys, publicKeysBytes, type Role } from "../crypto/identity.ts";
 import { keySchema, memberSchema, NO_CLUSTER } from "../membership/cluster.ts";
-import { addressUsed } from "../membership/next-view.ts";
+import { addressUsed, boxKeyMark } from "../membership/next-view.ts";
 import { type Address, isAddress } from "../membership/reconfiguration.ts";
 import { ALL_RIGHTS, type Grant } from "../ordering/grants.ts";
 import { type Member, type ReplicaId, type View, writeTag } from "../ordering/view.ts";
@@ -24,8 +24,6 @@ export const PARTY_NAME_RULE = "must be 1 to 32 characters from a-z, 0-9 and -, 
 export const ROLES: readonly Role[] = ["replica", "admin", "client"];
 
 const LEVEL_MAX = 65_535;
-/** An arbitrary secret key, used to compare X25519 keys by the shared secret that they produce. */
-const PROBE_SECRET = new Uint8Array(32).fill(9);
 
 const keysSchema = z.strictObject({ signKey: keySchema, boxKey: keySchema });
 const signatureSchema = z.string().check(z.regex(/^[0-9a-f]{128}$/, "must be 128 hexadecimal digits"));
@@ -110,16 +108,6 @@ export function verifyParty(crypto: Crypto, file: PartyFile, source: string): Pa
 /** A comparable string for each of the party's six keys, to detect duplicates. Equivalent keys get the same string. */
 export function keyMarks(crypto: Crypto, party: Party): string[] {
   return ROLES.flatMap((role) => [hex(party[role].signKey), `box ${boxKeyMark(crypto, party[role].boxKey)}`]);
-}
-
-/** An X25519 key has several encodings, which all produce the same shared secret. Null for a key of small order. */
-function boxKeyMark(crypto: Crypto, boxKey: Uint8Array): string | null {
-  try {
-    return hex(crypto.agree(PROBE_SECRET, boxKey));
-  } catch (error) {
-    if (error instanceof QuorateError) return null;
-    throw error;
-  }
 }
 
 export function partyMember({ address, replica }: Party, id: ReplicaId): Member {

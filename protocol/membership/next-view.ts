@@ -11,7 +11,7 @@
  *    one view.
  */
 
-import { latin1, sameBytes } from "../base/bytes.ts";
+import { hex, latin1, sameBytes } from "../base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../base/errors.ts";
 import { LINK_BATCH_BYTES_MAX, READY_AGE_INSTANCES_MAX, REPLICAS_MAX } from "../base/limits.ts";
 import type { VerifyingCrypto } from "../crypto/contract.ts";
@@ -20,8 +20,8 @@ import {
   type AdministrationResult,
   administratorsOf,
   decodeSignedStatement,
+  isAdministered,
   type SignedStatement,
-  statementChecks,
 } from "../ordering/administration.ts";
 import { BATCH_HEADER_BYTES, BATCH_REQUEST_HEADER_BYTES, type Batch } from "../ordering/batch.ts";
 import { faultsTolerated, type Member, memberOf, type ReplicaId, type View, viewOf } from "../ordering/view.ts";
@@ -72,7 +72,7 @@ interface Parts {
 
 export type DecidedBatch = Pick<Batch, "instance" | "timestampMs" | "requests" | "attaches">;
 
-/** An arbitrary secret key, used to detect public keys of small order. */
+/** An arbitrary secret key, used to compare X25519 keys by the shared secret that they produce. */
 const PROBE_SECRET = new Uint8Array(32).fill(9);
 
 /** The view that begins after this batch, or why the view does not change. */
@@ -83,7 +83,7 @@ export function nextView(crypto: VerifyingCrypto, view: View, batch: DecidedBatc
   if (isRejection(body)) return { refused: "FORM" };
   if (body.expected !== view.digest) return { refused: "OTHER_VIEW" };
   if (batch.timestampMs > signed.notAfterMs) return { refused: "EXPIRED" };
-  if (!signedByAdministrators(crypto, view, signed)) return { refused: "ADMINISTRATORS" };
+  if (!isAdministered(crypto, view.cluster, signed, administratorsOf(view))) return { refused: "ADMINISTRATORS" };
   const made = viewWith(crypto, view, { change: body.change, instance: batch.instance });
   if ("refused" in made) return made;
   return made.view.digest === body.resulting ? made : { refused: "OTHER_RESULT" };
@@ -105,12 +105,6 @@ function statementOf({ requests, attaches = false }: DecidedBatch): SignedStatem
   if (isRejection(signed) || signed.type !== "reconfigure") return "FORM";
   // Without the batch's `attaches` flag, the batch may predate level 6, when an attached READY was malformed.
   return signed.attached && !attaches ? "FORM" : signed;
-}
-
-function signedByAdministrators(crypto: VerifyingCrypto, view: View, signed: SignedStatement): boolean {
-  const checks = statementChecks(view.cluster, signed, administratorsOf(view));
-  if (isRejection(checks)) return false;
-  return checks.every(({ publicKey, statement, signature }) => crypto.verifyRelayed(publicKey, statement, signature));
 }
 
 /**
@@ -211,11 +205,15 @@ function keyRefusal(
 ): RefusalCode | null {
   const used = view.members.some((member) => sameBytes(member.signKey, signKey) || sameBytes(member.boxKey, boxKey));
   if (used) return "KEY_USED";
+  return boxKeyMark(crypto, boxKey) === null ? "KEY_WEAK" : null;
+}
+
+/** An X25519 key has several encodings, which all produce the same shared secret. Null for a key of small order. */
+export function boxKeyMark(crypto: VerifyingCrypto, boxKey: Uint8Array): string | null {
   try {
-    crypto.agree(PROBE_SECRET, boxKey);
-    return null;
+    return hex(crypto.agree(PROBE_SECRET, boxKey));
   } catch (error) {
-    if (error instanceof QuorateError) return "KEY_WEAK";
+    if (error instanceof QuorateError) return null;
     throw error;
   }
 }

@@ -11,10 +11,10 @@ import { Reader, Writer } from "../base/layout.ts";
 import { LINK_BATCH_BYTES_MAX, LINK_BYTES_MAX, REPLICAS_MAX } from "../base/limits.ts";
 import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { batchDigestOf, decodeBatch, historyDigest } from "../ordering/batch.ts";
-import { isVerified, type SignatureCheck } from "../ordering/certificate.ts";
+import { isVerified, type SignatureCheck, voteChecks } from "../ordering/certificate.ts";
 import { acceptStatement } from "../ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../ordering/request.ts";
-import { memberOf, type ReplicaId, type View } from "../ordering/view.ts";
+import type { ReplicaId, View } from "../ordering/view.ts";
 import { type NextView, nextView, reconfigurationOf } from "./next-view.ts";
 
 export interface LinkVote {
@@ -85,14 +85,7 @@ export function verifyLink(crypto: VerifyingCrypto, view: View, link: Link): Sig
   if (isRejection(batch) || batch.instance !== instance) return null;
   if (reconfigurationOf(batch)?.expected !== view.digest) return null;
   const digest = decidedBy(crypto, view.cluster, link);
-  const statement = acceptStatement(view.cluster, { view: view.id, regency, instance, digest });
-  const checks: SignatureCheck[] = [];
-  for (const { replica, signature } of votes) {
-    const member = memberOf(view, replica);
-    if (!member) return null;
-    checks.push({ publicKey: member.signKey, statement, signature, relayed: true });
-  }
-  return checks;
+  return voteChecks(view, votes, acceptStatement(view.cluster, { view: view.id, regency, instance, digest }));
 }
 
 /** The view that a verified link leads to, or a refusal if the quorum decided a RECONFIGURE that is not allowed. */

@@ -44,7 +44,15 @@ export function certificateChecks(view: View, certificate: Certificate): Signatu
   if (view.mode === "cft") return certificate.view === view.id && votes.length === 0 ? [] : null;
   if (certificate.view !== view.id || votes.length < view.quorum) return null;
   if (new Set(votes.map((vote) => vote.replica)).size !== votes.length) return null;
-  const statement = writeStatement(view.cluster, certificate);
+  return voteChecks(view, votes, writeStatement(view.cluster, certificate));
+}
+
+/** The signature of each vote on the statement. Null if one is by a non-member. */
+export function voteChecks(
+  view: View,
+  votes: Readonly<Certificate["votes"]>,
+  statement: Uint8Array,
+): SignatureCheck[] | null {
   const checks: SignatureCheck[] = [];
   for (const { replica, signature } of votes) {
     const member = memberOf(view, replica);

@@ -33,6 +33,7 @@ import {
   VIEW_NAMES_READ,
   withInstance,
 } from "../../protocol/governance/reads.ts";
+import { seatsOf } from "../../protocol/governance/record.ts";
 import { CLIENT_HOLDER, USAGE_READ, type UsagePage, type UsageQuestion } from "../../protocol/governance/usage-read.ts";
 import { administers } from "../../protocol/ordering/view.ts";
 import { covers, isOneKey } from "../../protocol/store/key-ranges.ts";
@@ -74,7 +75,7 @@ function clientsPage({ governed: { grants } }: Executor, after: Uint8Array | nul
 }
 
 function viewNames({ governed: { names }, view }: Executor): Naming[] {
-  return [...view.members.map(({ signKey }) => signKey), ...view.administrators].flatMap((key) => {
+  return seatsOf(view).flatMap((key) => {
     const name = names.get(latin1(key));
     return name === null ? [] : [{ key, name }];
   });

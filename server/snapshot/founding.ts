@@ -14,7 +14,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { bytesOf, type Digest, fromHex, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
-import { assert, QuorateError } from "../../protocol/base/errors.ts";
+import { assert, hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { CHARTER_FILE, type Charter, fingerprintOf, isChartered } from "../../protocol/governance/charter.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -84,7 +84,7 @@ export async function foundOrigin(options: OriginOptions): Promise<"ready" | "in
     await foundFromSnapshot({ directory, scratchParent, cluster, charter, crypto, staged });
   } catch (error) {
     if (error instanceof QuorateError && error.code === "MEMORY_FULL") await discard();
-    if (!isInvalid(error) || isAlone(cluster, storage)) throw error;
+    if (!hasCode(error, "SNAPSHOT_INVALID") || isAlone(cluster, storage)) throw error;
     if (!hasRun(storage)) throw withTodo(error);
     logger.warn({ error: String(error) }, "the local snapshot is damaged; fetching the state from the other replicas");
     await discard();
@@ -111,10 +111,6 @@ function withTodo({ code, message, detail, cause }: QuorateError): QuorateError 
     detail,
     cause,
   );
-}
-
-function isInvalid(error: unknown): error is QuorateError {
-  return error instanceof QuorateError && error.code === "SNAPSHOT_INVALID";
 }
 
 /** Whether the replica has run before, even if its data is now lost or damaged. */

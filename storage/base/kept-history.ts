@@ -4,6 +4,8 @@
  * it.
  */
 
+import { tryParseJson } from "../../protocol/base/json-limits.ts";
+
 export const KEPT_HISTORY_NOTE = "other-history.json";
 /** The number of damaged stores of each kind kept in `aside/`: the oldest, and the most recent ones. */
 const ASIDE_MAX = 4;
@@ -22,16 +24,12 @@ export function keptHistoryText(kept: KeptHistory): string {
 
 /** Never fails, because even a damaged note must cause the alarm. */
 export function parseKeptHistory(text: string): KeptHistory {
-  try {
-    const { detail, sinceMs, stores } = JSON.parse(text) as Record<string, unknown>;
-    return {
-      detail: typeof detail === "string" ? detail : "",
-      sinceMs: typeof sinceMs === "number" ? sinceMs : 0,
-      stores: Array.isArray(stores) ? stores.filter((store) => typeof store === "string") : [],
-    };
-  } catch {
-    return { detail: "", sinceMs: 0, stores: [] };
-  }
+  const { detail, sinceMs, stores } = (tryParseJson(text) ?? {}) as Record<string, unknown>;
+  return {
+    detail: typeof detail === "string" ? detail : "",
+    sinceMs: typeof sinceMs === "number" ? sinceMs : 0,
+    stores: Array.isArray(stores) ? stores.filter((store) => typeof store === "string") : [],
+  };
 }
 
 /** The stores of one kind (such as `journal-7`) to delete from `aside/`. Never includes those in `kept`. */

@@ -3,7 +3,7 @@
  * "Staging and installing a state"). After a crash, the next open completes or undoes it.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ByteStore } from "../base/byte-store.ts";
 import type { KeptHistory } from "../base/kept-history.ts";
@@ -34,10 +34,6 @@ export interface Directory {
   sizeBytes(what: "staging" | "aside"): Promise<number>;
 }
 
-export function isDamage(error: unknown): error is QuorateError {
-  return error instanceof QuorateError && error.code === "STORAGE_DAMAGED";
-}
-
 /** Both states must be closed, and the staged one must have its `InstallNote`. */
 export async function installStaged(directory: Directory): Promise<void> {
   await directory.remove("removed");
@@ -63,7 +59,7 @@ async function installBegun(directory: Directory, crypto: Crypto): Promise<boole
     return readInstallNote(store, crypto, "staging") !== null;
   } catch (error) {
     // A damaged staged state is not installed. The next transfer deletes it.
-    if (isDamage(error)) return false;
+    if (hasCode(error, "STORAGE_DAMAGED")) return false;
     throw error;
   } finally {
     await store?.close();

@@ -4,7 +4,7 @@
  * have voted (protocol section 4, "Lost journal"), unless the directory has only the marker file of `kv init`.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ByteStore } from "../base/byte-store.ts";
@@ -14,7 +14,7 @@ import { JOURNAL_FORMAT, JOURNAL_FORMAT_FILES } from "../journal/records.ts";
 import { readRecord, type Scan, scanJournal } from "../journal/scan.ts";
 import { STATE_FORMAT_FILES } from "../state/records.ts";
 import { StoredState } from "../state/state.ts";
-import { type Directory, isDamage, resumeInstall } from "./directory.ts";
+import { type Directory, resumeInstall } from "./directory.ts";
 import { OpenedStorage } from "./opened-storage.ts";
 import type { Recovered } from "./recovered.ts";
 
@@ -114,7 +114,7 @@ class Opening {
       this.#journal = store;
       return await scanJournal(store, crypto, founding);
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!hasCode(error, "STORAGE_DAMAGED")) throw error;
       await this.#journalAnew(error.message);
       return null;
     }
@@ -124,7 +124,7 @@ class Opening {
     try {
       return await this.#loadState();
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!hasCode(error, "STORAGE_DAMAGED")) throw error;
       await this.#setAside("state", error.message);
       return this.#loadState();
     }

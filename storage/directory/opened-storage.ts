@@ -1,6 +1,6 @@
 /** An open data directory: both stores and the staged state. */
 
-import { assert } from "../../protocol/base/errors.ts";
+import { assert, hasCode } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import { type ByteStore, NO_KEYS } from "../base/byte-store.ts";
@@ -9,7 +9,7 @@ import type { KeptHistory } from "../base/kept-history.ts";
 import type { StoredJournal } from "../journal/journal.ts";
 import { StoredStaging } from "../state/staging.ts";
 import type { StoredState } from "../state/state.ts";
-import { type Directory, installStaged, isDamage } from "./directory.ts";
+import { type Directory, installStaged } from "./directory.ts";
 
 const STORES = ["journal", "state"] as const;
 
@@ -162,7 +162,7 @@ export class OpenedStorage implements Storage {
       store = await this.#directory.open("staging");
       staging = await StoredStaging.open(store, this.#crypto);
     } catch (error) {
-      if (!isDamage(error)) {
+      if (!hasCode(error, "STORAGE_DAMAGED")) {
         await store?.close();
         throw error;
       }

@@ -5,12 +5,13 @@
 
 import { type AddressInfo, connect, createServer, connect as dialTcp, type Server, type Socket } from "node:net";
 import { DIAL_OPTIONS } from "../../../platform/dial-options.ts";
-import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HANDSHAKE_MS_MAX, LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { TokenBucket } from "../../../protocol/base/token-bucket.ts";
 import { hostPort } from "../../../protocol/config/host-name.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
+import { sameKeys } from "../../../protocol/crypto/identity.ts";
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import { realClock } from "../../ports/clock.ts";
@@ -402,8 +403,7 @@ function endConnections({ redial, dialling, presenting, probing, link }: Slot): 
 }
 
 function isSame(one: Member, other: Member): boolean {
-  const sameKeys = sameBytes(one.boxKey, other.boxKey) && sameBytes(one.signKey, other.signKey);
-  return sameKeys && one.host === other.host && one.peerPort === other.peerPort;
+  return sameKeys(one, other) && one.host === other.host && one.peerPort === other.peerPort;
 }
 
 /**
