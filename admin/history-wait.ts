@@ -1,5 +1,5 @@
 /** Lets a long job wait for room in the history. */
-import { QuorateError } from "../protocol/base/errors.ts";
+import { hasCode } from "../protocol/base/errors.ts";
 
 const HISTORY_PAUSE_MS = 5_000;
 
@@ -8,7 +8,7 @@ const HISTORY_PAUSE_MS = 5_000;
  * history again.
  */
 export async function awaitsHistory(error: unknown, onWait?: (why: string) => void): Promise<boolean> {
-  if (!(error instanceof QuorateError) || error.code !== "HISTORY_FULL") return false;
+  if (!hasCode(error, "HISTORY_FULL")) return false;
   onWait?.(error.message);
   await new Promise((resolve) => setTimeout(resolve, HISTORY_PAUSE_MS));
   return true;

@@ -6,7 +6,7 @@
 import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
 import type { Session } from "../../client/session/session.ts";
-import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { splitGrant } from "../../protocol/governance/party-access.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
@@ -14,6 +14,7 @@ import { PRESENT_KEYS_MAX } from "../../protocol/governance/reads.ts";
 import { bars } from "../../protocol/governance/record.ts";
 import type { Statement } from "../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
+import { wireRangeOf } from "../../protocol/store/key-ranges.ts";
 import type { Comparison } from "../../protocol/store/store-commands.ts";
 import type { GovernanceReads } from "../reads/reads.ts";
 import { readRemovals } from "../reads/removals.ts";
@@ -70,8 +71,7 @@ async function judgeWrites({ reads }: Sources, statements: readonly Statement[],
   const compared = statements.flatMap(conditionsIn).map(rangeOf);
   const ranges = [...new Map(compared.map((range) => [idOf(range), range])).values()].slice(0, PRESENT_KEYS_MAX);
   if (ranges.length === 0) return () => null;
-  const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
-  const page = await reads.present({ ranges: asked, clients: [] }, wait);
+  const page = await reads.present({ ranges: ranges.map(wireRangeOf), clients: [] }, wait);
   const found = new Map(ranges.map((range, at) => [idOf(range), page.ranges[at]]));
   return (statement) => {
     const [outdated] = listOutdated(conditionsIn(statement), { of: (range) => found.get(idOf(range)) });

@@ -4,7 +4,7 @@ import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { timeText } from "../../client/base/text.ts";
 import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { type Ballot, isVote } from "../../protocol/governance/ballot.ts";
 import { type Proposal, proposalId, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import { type Proposer, proposerWith } from "../../protocol/governance/proposers.ts";
@@ -148,7 +148,7 @@ export class Survey {
     ).catch((error: unknown) => {
       if (required) throw error;
       // A client that proposes may not read the others' rights. It approves nothing, so an overview is enough.
-      return error instanceof QuorateError && error.code === "NOT_PERMITTED" ? undefined : asUnknown(error);
+      return hasCode(error, "NOT_PERMITTED") ? undefined : asUnknown(error);
     });
   }
 

@@ -7,7 +7,7 @@ import type { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { followToNewest } from "../../client/session/newest-view.ts";
 import { openSession, TIMEOUT_MS } from "../../client/session/open-session.ts";
 import type { Session } from "../../client/session/session.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
@@ -55,7 +55,7 @@ export async function openAdminSession(
     return { session, clock, timeoutMs };
   } catch (error) {
     await session.close();
-    if (error instanceof QuorateError && error.code === "REFUSED") requireKeys?.(session.chain.newest, error);
+    if (hasCode(error, "REFUSED")) requireKeys?.(session.chain.newest, error);
     throw error;
   }
 }

@@ -2,7 +2,7 @@
 import type { ScanOptions } from "../../client/base/kv-types.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import type { StoreEntry } from "../../protocol/store/store-commands.ts";
 
 type BytesKv = Kv<Uint8Array>;
@@ -73,7 +73,7 @@ export async function newestRevision(kv: BytesKv, options: Selection): Promise<b
     if (revision > 0n) await kv.page({ ...first, revision });
     return revision;
   } catch (error) {
-    if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return undefined;
+    if (hasCode(error, "LEVEL_TOO_LOW")) return undefined;
     throw error;
   }
 }

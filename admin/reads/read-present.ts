@@ -2,7 +2,7 @@
 
 import type { CallOptions } from "../../client/base/kv-types.ts";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
-import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -12,7 +12,7 @@ import { isPolicyKey, RULE_PREFIX, type StoredRule } from "../../protocol/govern
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix, wireRangeOf } from "../../protocol/store/key-ranges.ts";
 import { numberedKey } from "../../protocol/store/numbered-keys.ts";
 import { grantedParties, namedClientsIn } from "../review/access.ts";
 import type { AccessState } from "../review/access-state.ts";
@@ -75,7 +75,7 @@ export async function readPresent(
     ).values(),
   ];
   const named = namedClientsIn(crypto, steps);
-  const asked = ranges.map(askedRange);
+  const asked = ranges.map(wireRangeOf);
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
   const mayRevoke = steps.some(({ type }) => type === "name") && access.clients.some(({ id }) => named.includes(id));
   const granted = access.open
@@ -106,7 +106,7 @@ export async function readPresent(
   // Which other keys a deploy retypes follows from the old keys of types, so they take a second read.
   const context = steps.flatMap((step) => contextRanges(jointWriteIn(step), { of })).filter((range) => !of(range));
   if (page && steps.length === 1 && context.length > 0) {
-    const more = await reads.present({ ranges: context.map(askedRange), clients: [] }, wait).catch(asUnknown);
+    const more = await reads.present({ ranges: context.map(wireRangeOf), clients: [] }, wait).catch(asUnknown);
     for (const [at, range] of context.entries()) found.set(idOf(range), more?.ranges[at]);
   }
   return {
@@ -147,7 +147,7 @@ async function readUnordered(
     from: numberedKey(prefix, { revision: history.revision + revisions, position: 0 }),
   });
   const later = prefixes.map((prefix) => after(prefix, 1));
-  const page = await sources.reads.present({ ranges: later.map(askedRange), clients: [] }, wait);
+  const page = await sources.reads.present({ ranges: later.map(wireRangeOf), clients: [] }, wait);
   return prefixes.filter((prefix, at) => {
     const [range, found] = [later[at] as KeyRange, page.ranges[at]];
     if (keys.some((key) => !isPolicyKey(key) && overlaps(after(prefix, REVISIONS_AHEAD), rangeOfKey(key)))) return true;
@@ -155,10 +155,6 @@ async function readUnordered(
     // A newer key may be an entry that was appended between the two reads.
     return !isCleared && !!found?.writers.length && found.modRevision <= history.revision;
   });
-}
-
-function askedRange({ from, to }: KeyRange): { from: Uint8Array; to: Uint8Array | null } {
-  return { from: bytesOf(from), to: to === null ? null : bytesOf(to) };
 }
 
 type StatusSources = Pick<AbsenceSources, "members" | "known" | "statusTimeoutMs">;

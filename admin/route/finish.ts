@@ -14,7 +14,7 @@ import { levelTooLow } from "../../client/base/results.ts";
 import { followToNewest } from "../../client/session/newest-view.ts";
 import type { Session } from "../../client/session/session.ts";
 import { hex } from "../../protocol/base/bytes.ts";
-import { decoded, invalidArgument, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { decoded, hasCode, invalidArgument, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { NAMED_KEY_BYTES } from "../../protocol/governance/names.ts";
 import { type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
@@ -204,7 +204,7 @@ export class Finisher {
     await this.#parts.submit(complete, this.#wait).catch((error: unknown) => {
       // The signatures suffice, so the cluster does not know this type of statement yet.
       const { level } = STATEMENTS[signed.type];
-      const isUnknown = error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR" && level > 0;
+      const isUnknown = hasCode(error, "NOT_ADMINISTRATOR") && level > 0;
       throw isUnknown && this.#approved.signed(this.#view, index) ? levelTooLow(level) : error;
     });
   }

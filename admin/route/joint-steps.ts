@@ -25,7 +25,7 @@ import {
   SUCCESSOR_PREFIX,
 } from "../../protocol/governance/rules.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
-import { isOneKey, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { isOneKey, type KeyRange, rangeOfPrefix, wireRangeOf } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { keysIn } from "../review/access-state.ts";
 import { rangeOf } from "../review/after-steps.ts";
@@ -146,12 +146,11 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
 }
 
 /** A condition that the keys are unchanged. In a range, only a count detects deletions. */
-function unchanged({ from, to }: KeyRange, modRevision: number): Comparison {
-  const isKey = isOneKey({ from, to });
+function unchanged(range: KeyRange, modRevision: number): Comparison {
+  const isKey = isOneKey(range);
   const relation = RELATIONS.indexOf(isKey ? "=" : "<");
-  const ends = { from: bytesOf(from), to: to === null ? null : bytesOf(to) };
   return {
-    ...ends,
+    ...wireRangeOf(range),
     target: TARGETS.indexOf("modRevision"),
     relation,
     number: modRevision + Number(!isKey),

@@ -2,12 +2,13 @@
 
 import type { WaitOptions } from "../../client/base/cancelling.ts";
 import { quotedBytes } from "../../client/base/text.ts";
-import { bytesOf, hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type Ballot, castSubmission, withinQuota } from "../../protocol/governance/ballot.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { type Proposer, proposerWith, staysUnder } from "../../protocol/governance/proposers.ts";
 import { administers } from "../../protocol/ordering/view.ts";
+import { wireRangeOf } from "../../protocol/store/key-ranges.ts";
 import { isOpen, WAITING } from "../ballots/progress.ts";
 import type { ProposalInfo } from "../ballots/proposal-info.ts";
 import { Survey } from "../ballots/survey.ts";
@@ -90,8 +91,7 @@ async function stepOf(
   }
   if (change.compare === false) return plain;
   const written = operationsIn(plain).map(rangeOf);
-  const ranges = written.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
-  const page = await parts.reads.present({ ranges, clients: [] }, wait);
+  const page = await parts.reads.present({ ranges: written.map(wireRangeOf), clients: [] }, wait);
   const found = new Map(written.map((range, at) => [idOf(range), page.ranges[at]]));
   return jointStep(change, { of: (range) => found.get(idOf(range)), rulePrefixes: [] });
 }

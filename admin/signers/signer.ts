@@ -6,7 +6,7 @@
 
 import { aborted, onAbort } from "../../client/base/cancelling.ts";
 import { EMPTY, hex, sameBytes } from "../../protocol/base/bytes.ts";
-import { assert, QuorateError } from "../../protocol/base/errors.ts";
+import { assert, hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { SigningAdministrator } from "../../protocol/ordering/administration.ts";
@@ -121,7 +121,7 @@ async function verifiedSignature(
     if (signal?.aborted) throw new QuorateError("ABORTED", aborted(signal).message, { outcome }, signal.reason);
     const key = hex(signer.signKey);
     // The signers of `kv` know which of their failures the length can cause.
-    const isExplained = cause instanceof QuorateError && cause.code === "SIGNER_FAILED";
+    const isExplained = hasCode(cause, "SIGNER_FAILED");
     const why = `${cause instanceof Error ? cause.message : String(cause)}${isExplained ? "" : lengthAdvice(message)}`;
     throw new QuorateError("SIGNER_FAILED", `cannot sign with key ${key.slice(0, 8)}: ${why}`, { key, outcome }, cause);
   } finally {

@@ -86,7 +86,7 @@ export async function saveSnapshot(options: SaveOptions): Promise<Saved> {
     try {
       saved = await save.run();
     } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== "QUORUM_UNAVAILABLE") throw error;
+      if (!hasCode(error, "QUORUM_UNAVAILABLE")) throw error;
       onTrouble(`in view ${chain.newest.id}: ${error.message}`);
       break;
     }

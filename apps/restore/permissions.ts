@@ -7,7 +7,7 @@ import { Commands } from "../../client/commands/commands.ts";
 import { type OwnerPolicy, readOwnerPolicy } from "../../client/commands/owners.ts";
 import { WriterNames } from "../../client/commands/stamps.ts";
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { ownerNamed, partyNamed } from "../../protocol/governance/permissions.ts";
 import {
@@ -85,8 +85,7 @@ function owningIn({ rules }: OwnerPolicy, key: string): string | null {
 }
 
 function unlessForbidden<T>(call: Promise<T>): Promise<T | undefined> {
-  const isForbidden = (error: unknown): boolean => error instanceof QuorateError && error.code === "NOT_PERMITTED";
-  return call.catch((error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error)));
+  return call.catch((error: unknown) => (hasCode(error, "NOT_PERMITTED") ? undefined : Promise.reject(error)));
 }
 
 type Me = OwnerPolicy["me"];

@@ -1,6 +1,6 @@
 /** Turns a source and the present keys into a plan. Making a plan changes nothing. */
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { type Change, type Difference, differenceOf } from "./changes.ts";
 import { FolderTypes } from "./folder-types.ts";
 import { excessOf, type Guard, guardOf } from "./guard.ts";
@@ -127,7 +127,7 @@ function courseOf(plan: Omit<Plan, keyof Course>, types: Types): Course {
     if (!intent.allowsSteps) return { ...NO_COURSE, objections: [{ type: "too-large", why }] };
     return { ...NO_COURSE, steps: stepsWithNames(changes, permissions) };
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code !== "QUOTA_EXCEEDED") throw error;
+    if (!hasCode(error, "QUOTA_EXCEEDED")) throw error;
     return { ...NO_COURSE, objections: [{ type: "quota", error }] };
   }
 }

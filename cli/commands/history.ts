@@ -1,7 +1,7 @@
 /** `kv history` prints the versions of a key, `kv count` counts keys, and `kv compact` deletes old history. */
 
 import { requireResult } from "../../client/base/results.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { stripAdvice } from "../../protocol/store/refusal-messages.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
@@ -132,7 +132,7 @@ export function compactCommand(io: Io): Command {
         return await submitJoint(io, command, { type: "compact", revision: before });
       }
       const oldest = await withKv(globals, io, (kv) => compact(io, kv, revision)).catch((error: unknown) => {
-        if (!(error instanceof QuorateError && error.code === "NOT_PERMITTED")) throw error;
+        if (!hasCode(error, "NOT_PERMITTED")) throw error;
         throw new QuorateError(
           error.code,
           `${stripAdvice(error.message)}; administrators can compact together: kv compact ${revision ?? "--all"} --propose`,

@@ -4,7 +4,7 @@ import { deserialize, serialize } from "node:v8";
 import { requireHeapRoom } from "../../platform/heap-guard.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { RESERVED_PREFIX } from "../../protocol/governance/rules.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import type { VerifiedSnapshot } from "../../server/snapshot/verify.ts";
@@ -142,7 +142,7 @@ async function openSnapshot(
   pipe?: ImportFile["stream"],
 ): Promise<Source> {
   const known = await Promise.try(() => knownViews(chooseCluster(globals))).catch((error: unknown) => {
-    if (!(error instanceof QuorateError) || error.code !== "CONFIG_MISSING") throw error;
+    if (!hasCode(error, "CONFIG_MISSING")) throw error;
     throw new QuorateError(error.code, `${error.message}. ${file} is a snapshot; ${FROM_SNAPSHOT}`, error.detail);
   });
   return (events, use) => {

@@ -2,7 +2,7 @@
 
 import { identifyService } from "../../admin/members/reported-service.ts";
 import { knownAddresses, knownView } from "../../client/files/known-cluster.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -87,7 +87,7 @@ async function offeredBy(kv: BytesKv, clients: readonly string[]): Promise<strin
     for await (const { keyBytes, writer } of kv.namespace(OFFER_PREFIX).range({ keysOnly: true, stamps: true }))
       if (writer && clients.includes(writer)) keys.push(printable(keyBytes));
   } catch (error) {
-    if (!(error instanceof QuorateError && error.code === "NOT_PERMITTED")) throw error;
+    if (!hasCode(error, "NOT_PERMITTED")) throw error;
   }
   return keys;
 }

@@ -9,7 +9,7 @@ import type { AdministratorKey } from "../../admin/signers/signer.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import { viewStoreOf } from "../../client/files/known-cluster.ts";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { networkOf } from "../cluster/session.ts";
@@ -92,7 +92,7 @@ export async function reading<T>(
         return use(governance);
       });
     } catch (error) {
-      const refused = !connected && error instanceof QuorateError && error.code === "REFUSED";
+      const refused = !connected && hasCode(error, "REFUSED");
       if (!refused || path === paths.at(-1)) throw error;
     }
   }

@@ -22,7 +22,7 @@ import type { ProvenName } from "../../admin/review/offline.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { utf8 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { SignedStatement } from "../../protocol/ordering/administration.ts";
 import { readCharterNames } from "../cluster/charter-names.ts";
@@ -32,7 +32,7 @@ import { printableText } from "../terminal/text.ts";
 import type { Invocation } from "./connection.ts";
 
 function warn(io: Io, what: string, error: unknown): null {
-  if (error instanceof QuorateError && error.code === "ABORTED") throw error;
+  if (hasCode(error, "ABORTED")) throw error;
   const why = error instanceof QuorateError ? printableText(error.message) : systemCause(error);
   writeErr(io, `warning: ${what}: ${why}\n`);
   return null;

@@ -2,7 +2,7 @@
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { dirname, resolve, sep } from "node:path";
 import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { type KeylessConfig, loadKeylessConfig, loadServerConfig } from "../../server/config.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -49,7 +49,7 @@ function signingKey({ env }: Io, { nodeFile }: SalvageArguments): Identity {
   try {
     return loadServerConfig(nodeFile, { env }).identity;
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code !== "KEY_FILE_UNREADABLE") throw error;
+    if (!hasCode(error, "KEY_FILE_UNREADABLE")) throw error;
     throw new QuorateError(error.code, `${error.message.split(";")[0]}; only --base needs no key`, error.detail, error);
   }
 }

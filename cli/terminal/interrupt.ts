@@ -4,7 +4,7 @@
  * SIGUSR1 and SIGUSR2 are ignored.
  */
 import { onAbort } from "../../client/base/cancelling.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { EXIT_AT_ONCE, terminalWatch } from "../../server/process/stop-request.ts";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
@@ -44,7 +44,7 @@ export async function interruptible<T>(use: (signals: Signals) => Promise<T>): P
   try {
     return await use(signals);
   } catch (error) {
-    if (stop.signal.aborted && error instanceof QuorateError && error.code === "ABORTED") return null;
+    if (stop.signal.aborted && hasCode(error, "ABORTED")) return null;
     throw error;
   } finally {
     for (const remove of handlers) remove();

@@ -1,6 +1,6 @@
 /** Cancellation of waits by the caller (docs/internals/store.md, "Waiting"). */
 
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { Clock } from "./ports.ts";
 
 export function aborted(signal: AbortSignal | undefined): QuorateError {
@@ -65,7 +65,7 @@ export function cancellable<T>(
     } catch (error) {
       // Ends a page that was being read ahead.
       stop.abort();
-      if (!cancelled || !(error instanceof QuorateError && error.code === "ABORTED")) throw error;
+      if (!cancelled || !hasCode(error, "ABORTED")) throw error;
     } finally {
       forget();
     }

@@ -1,6 +1,6 @@
 /** Reads a key, its history, several keys at one revision, the limits of the history, and the level. */
 
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
@@ -125,7 +125,7 @@ export async function levelOf(commands: Commands, options: ReadOptions): Promise
       (result) => requireResult("level", result).level,
     );
   } catch (error) {
-    if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return 0;
+    if (hasCode(error, "LEVEL_TOO_LOW")) return 0;
     throw error;
   }
 }

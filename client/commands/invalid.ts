@@ -1,7 +1,7 @@
 /** Implements the option `onInvalid`, so that one bad value affects one key. */
 
 import { textOf } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { textOfKey } from "../base/arguments.ts";
 import type { EntryOptions, InvalidEntry, InvalidOptions } from "../base/kv-types.ts";
@@ -73,5 +73,5 @@ export function naming(error: QuorateError, writer: string, shown: string): Quor
 }
 
 export function isInvalidEntry(error: unknown): error is QuorateError {
-  return error instanceof QuorateError && error.code === "DECODE_FAILED" && error.message.endsWith(ADVICE);
+  return hasCode(error, "DECODE_FAILED") && error.message.endsWith(ADVICE);
 }

@@ -3,7 +3,7 @@
  * Callers neither see the prefix nor reach keys outside it.
  */
 import { bytesOf, concat, EMPTY, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
 import { conditionOf, intersectionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
@@ -90,7 +90,7 @@ export class Scope<T> {
     try {
       return this.codec.decode(value);
     } catch (error) {
-      if (!(error instanceof QuorateError && error.code === "DECODE_FAILED")) throw error;
+      if (!hasCode(error, "DECODE_FAILED")) throw error;
       throw new QuorateError("DECODE_FAILED", `${JSON.stringify(key)}: ${error.message}`, { key }, error.cause);
     }
   }

@@ -4,7 +4,7 @@
  */
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { isName } from "../../protocol/governance/names.ts";
 import { NO_STAMP, stampIn, type WireStamp } from "../../protocol/store/stamp.ts";
@@ -46,7 +46,7 @@ function unwrapped(result: StoreResult): StoreResult {
 }
 
 export function isBelowLevel(error: unknown): boolean {
-  return error instanceof QuorateError && error.code === "LEVEL_TOO_LOW";
+  return hasCode(error, "LEVEL_TOO_LOW");
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The `timeoutMs` of one call of `Kv.update` or `Kv.transact`, and where that time went. */
 
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import type { Clock } from "../base/ports.ts";
 
@@ -62,9 +62,7 @@ export class CallBudget {
     } catch (error) {
       // The request's own error blames the cluster, even if the call left it hardly any time.
       const hadLittleTime = 2 * (askedAt - this.#begunAt) > (this.#timeoutMs ?? Number.POSITIVE_INFINITY);
-      throw hadLittleTime && error instanceof QuorateError && error.code === "TIMEOUT"
-        ? this.timedOut(error.detail)
-        : error;
+      throw hadLittleTime && hasCode(error, "TIMEOUT") ? this.timedOut(error.detail) : error;
     }
   }
 

@@ -10,15 +10,10 @@
  */
 
 import { countBefore } from "../../protocol/base/binary-search.ts";
-import { bytesOf, EMPTY } from "../../protocol/base/bytes.ts";
-import { joinedRanges, type KeyRange } from "../../protocol/store/key-ranges.ts";
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import { joinedRanges, type KeyRange, wireRangeOf } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
-import type { WireRange } from "../commands/scope.ts";
 import type { Relation } from "../commands/txn-types.ts";
-
-export function wireRangeOf({ from, to }: KeyRange): WireRange {
-  return { from: bytesOf(from), to: to === null ? null : bytesOf(to) };
-}
 
 export class RangeGuards {
   readonly #read: KeyRange[] = [];

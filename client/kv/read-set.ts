@@ -2,7 +2,7 @@
 
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
-import type { KeyRange } from "../../protocol/store/key-ranges.ts";
+import { type KeyRange, wireRangeOf } from "../../protocol/store/key-ranges.ts";
 import type { Comparison, StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
 import { expected, unexpected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
@@ -10,7 +10,7 @@ import { entryAtOf } from "../commands/history.ts";
 import { countedOf } from "../commands/ranges.ts";
 import type { Condition } from "../commands/txn-types.ts";
 import type { CallBudget } from "./call-budget.ts";
-import { RangeGuards, wireRangeOf } from "./range-guards.ts";
+import { RangeGuards } from "./range-guards.ts";
 
 type Read = (revision: number) => StoreCommandOf<"getAt" | "rangeAt" | "count">;
 

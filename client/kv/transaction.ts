@@ -4,7 +4,7 @@
  */
 
 import { EMPTY, isBytes, sameBytes } from "../../protocol/base/bytes.ts";
-import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { assertNever, decoded, hasCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
 import { isRead, type StoreOperation } from "../../protocol/store/operations.ts";
@@ -169,7 +169,7 @@ function afterWrites<R>(decode: (result: StoreResult) => R): (result: StoreResul
     try {
       return decode(result);
     } catch (error) {
-      if (!(error instanceof QuorateError && error.code === "DECODE_FAILED")) throw error;
+      if (!hasCode(error, "DECODE_FAILED")) throw error;
       const message = `the transaction was executed, but a result cannot be read: ${error.message}`;
       throw new QuorateError(error.code, message, { ...error.detail, outcome: "executed" }, error.cause);
     }

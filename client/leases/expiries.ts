@@ -8,7 +8,7 @@
  */
 
 import { hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode } from "../../protocol/base/errors.ts";
 import { stepMsOf } from "../../protocol/store/ttl-step.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { type Moment, msBetween, readMoment } from "../base/moment.ts";
@@ -50,7 +50,7 @@ export class Expiries {
       try {
         return await write((ttl) => ids[ttls.indexOf(ttl)] as Uint8Array);
       } catch (error) {
-        if (isRetry || !(error instanceof QuorateError && error.code === "LEASE_NOT_FOUND")) throw error;
+        if (isRetry || !hasCode(error, "LEASE_NOT_FOUND")) throw error;
         const used = new Set(ids.map(hex));
         this.#known = this.#known.filter(({ id }) => !used.has(hex(id)));
       }

@@ -6,7 +6,7 @@
  */
 
 import { fromHex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { blockedText, graceMs } from "../base/clock.ts";
 import type { KeptLease, LeaseId } from "../base/lease.ts";
@@ -151,7 +151,7 @@ export class LeaseGroup {
       }
     } catch (error) {
       if (error instanceof QuorateError) this.#failure = error;
-      if (error instanceof QuorateError && error.code === "CLOSED") this.close();
+      if (hasCode(error, "CLOSED")) this.close();
       else if (this.#leases.size > 0) this.#renewBy(this.#now + shortestPeriodMs([...this.#leases.values()]) / SOONER);
     }
   }

@@ -1,7 +1,7 @@
 /** Grants, renews, revokes and lists leases (docs/internals/store.md, "Leases"). */
 
 import { fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { isCounted } from "../../protocol/store/lease-ids.ts";
@@ -120,7 +120,7 @@ export class Leases {
     try {
       return (await this.revoke(lease.id, options)).deleted;
     } catch (error) {
-      if (!(error instanceof QuorateError && error.code === "LEASE_NOT_FOUND")) throw error;
+      if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
       return 0;
     }
   }

@@ -5,7 +5,7 @@
  */
 
 import { concat, EMPTY, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
-import { assert, QuorateError } from "../../protocol/base/errors.ts";
+import { assert, hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort, pause } from "../base/cancelling.ts";
@@ -348,7 +348,7 @@ class Locks {
   #leaveLater(waiter: Waiter): void {
     const leave = (): Promise<void> =>
       this.#leave(waiter, NO_TIMEOUT).catch(async (error: unknown) => {
-        if (!isLostAnswer(error) && !(error instanceof QuorateError && error.code === "BUSY")) throw error;
+        if (!isLostAnswer(error) && !hasCode(error, "BUSY")) throw error;
         await pause(this.#commands.clock, LEAVE_AGAIN_MS, this.#closing.signal);
         if (!this.#closing.signal.aborted) await leave();
       });
@@ -375,5 +375,5 @@ function requestIdOf(error: unknown): RequestId | undefined {
 }
 
 function isLostAnswer(error: unknown): boolean {
-  return error instanceof QuorateError && error.code === "UNKNOWN_OUTCOME";
+  return hasCode(error, "UNKNOWN_OUTCOME");
 }

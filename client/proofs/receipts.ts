@@ -4,7 +4,7 @@
  */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { asResult } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeLink } from "../../protocol/membership/view-chain.ts";
@@ -52,7 +52,7 @@ export async function takeReceipt(
       const collected = await collectNote(service, question, { graceMs, explain, ...left() });
       return receiptOf(service.polling.polls.surroundings.crypto, collected);
     } catch (error) {
-      const isOvertaken = named === 0 && after === null && error instanceof QuorateError && error.code === "COMPACTED";
+      const isOvertaken = named === 0 && after === null && hasCode(error, "COMPACTED");
       if (!isOvertaken || attempt === ATTEMPTS_MAX) throw error;
     }
   }

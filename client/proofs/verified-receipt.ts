@@ -11,6 +11,7 @@ import { refusal } from "../../protocol/proofs/refusal.ts";
 import { withSavedText } from "../../protocol/proofs/saved-text.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { type CheckedNote, checkNote, type Trust, withQuorum } from "../../protocol/proofs/verify.ts";
+import { wireRangeOf } from "../../protocol/store/key-ranges.ts";
 import { keyOf, textOfKey } from "../base/arguments.ts";
 import { KEY } from "../base/kinds.ts";
 import type { VerifyReceiptOptions } from "./trust.ts";
@@ -131,7 +132,7 @@ export function receiptOf(crypto: VerifyingCrypto, checked: CheckedNote, parts: 
     revision: BigInt(note.revision),
     timeMs: note.timeMs,
     after: note.kind === "changes" ? BigInt(note.after) : null,
-    ranges: ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) })),
+    ranges: ranges.map(wireRangeOf),
     entries,
     view: note.view,
     signers: signers.map(({ id }) => id),

@@ -1,6 +1,6 @@
 /** Decides when a watch ends, and with which error (docs/internals/store.md, "Watches"). */
 
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
@@ -49,5 +49,5 @@ export function compacted(oldest: number | null): QuorateError {
 }
 
 export function isCompacted(error: unknown): error is QuorateError & { readonly code: "COMPACTED" } {
-  return error instanceof QuorateError && error.code === "COMPACTED";
+  return hasCode(error, "COMPACTED");
 }

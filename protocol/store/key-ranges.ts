@@ -4,7 +4,7 @@
  */
 
 import { countBefore } from "../base/binary-search.ts";
-import { prefixEnd } from "../base/bytes.ts";
+import { bytesOf, prefixEnd } from "../base/bytes.ts";
 import { recall } from "../base/memo.ts";
 
 /**
@@ -30,6 +30,10 @@ export function isOneKey({ from, to }: KeyRange): boolean {
 
 export function rangeOfPrefix(prefix: string): KeyRange {
   return { from: prefix, to: prefixEnd(prefix) };
+}
+
+export function wireRangeOf({ from, to }: KeyRange): { from: Uint8Array; to: Uint8Array | null } {
+  return { from: bytesOf(from), to: to === null ? null : bytesOf(to) };
 }
 
 /** The key up to and including its first delimiter after `prefixBytes`; null if there is none. */
