@@ -79,7 +79,7 @@ export class OverdueRequests {
       // A cautious leader proposes a request only once enough members have it, so an unseen one is forwarded early.
       if (state === "unseen" && announcedUs === null && (!this.crowded || entry.asked)) due.add(entry);
       const isOldest = entry === queue.oldest && state !== "unseen";
-      // The oldest does not back off, because releases up to 0.5.0 drop a request whose FORWARDs stop.
+      // The oldest does not back off, or its confirmation would lapse at a member that has got it late.
       const againUs = Math.max(forwardAgainUs, isOldest ? 0 : forwardedUs - (announcedUs ?? 0));
       if (state === "barred" || arrivedUs > beforeUs || nowUs - forwardedUs < againUs) continue;
       const isWanted = entry.asked || (entry.assured && !isForwarded(entry));

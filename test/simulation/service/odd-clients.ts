@@ -8,6 +8,7 @@ import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import { altered } from "../altered-transport.ts";
 import { spoiled } from "../mallory.ts";
 import { provingTo } from "../strangers.ts";
+import { counts, cutFromLeader } from "./bystander.ts";
 import type { FaultFreeWorld } from "./fault-free-world.ts";
 
 /** Prepares what the client needs, and returns one step of what it does again and again. */
@@ -25,13 +26,6 @@ async function fill(kv: Kv<string>, keys: number): Promise<void> {
       .do(...Array.from({ length: 500 }, (_, at) => op.put(`a/${from + at}`, "")))
       .commit();
   }
-}
-
-function counts(times: number): Uint8Array {
-  const count = Uint8Array.from(encodeStoreCommand({ type: "count", ...RANGE }));
-  return Uint8Array.from(
-    encodeStoreCommand({ type: "txn", conditions: [], success: Array(times).fill(count), failure: [] }),
-  );
 }
 
 const reader =
@@ -92,14 +86,7 @@ export const ODD_CLIENTS = {
     return () => kv.put("odd", "v").then(() => world.scheduler.sleep(pauseUs));
   },
   async "cannot reach the leader"(world) {
-    const endpoint = world.endpointOf(ODD_ENDPOINT);
-    world.network.block(
-      [
-        [endpoint, 0],
-        [0, endpoint],
-      ],
-      1_000,
-    );
+    cutFromLeader(world, ODD_ENDPOINT);
     const kv = await world.connect("odd", ODD_ENDPOINT);
     return () => kv.put("odd", "v");
   },

@@ -35,8 +35,7 @@ export async function rawClient(world: FaultFreeWorld, name: string) {
     return channel;
   });
   await world.scheduler.sleep(SECOND_US / 5);
-  const put = (sequence: number, value: Uint8Array, kind: Request["kind"] = "ordered"): Uint8Array => {
-    const commands = [encodeCommand({ type: "put", key: utf8(name), value, ifRevision: null })];
+  const frameOf = (sequence: number, commands: Uint8Array[], kind: Request["kind"] = "ordered"): Uint8Array => {
     const numbers = { session, sequence, ackedBelow: 1, deadlineMs: 0 };
     const bytes = encodeRequest({
       cluster: cluster.id,
@@ -51,5 +50,7 @@ export async function rawClient(world: FaultFreeWorld, name: string) {
       bytes,
     );
   };
-  return { channels, closed, put };
+  const put = (sequence: number, value: Uint8Array, kind?: Request["kind"]): Uint8Array =>
+    frameOf(sequence, [encodeCommand({ type: "put", key: utf8(name), value, ifRevision: null })], kind);
+  return { channels, closed, frameOf, put };
 }
