@@ -10,7 +10,7 @@ import type { Call } from "./calls.ts";
 import { badTransferee, codeOf, EtcdError, status } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
 import type { Login, User } from "./login.ts";
-import type { Header } from "./messages.ts";
+import type { Answer } from "./messages.ts";
 import { pageCommand } from "./moment.ts";
 import { readRevisionOf } from "./numbers.ts";
 import { ALARM, type Reports } from "./reports.ts";
@@ -21,10 +21,6 @@ import { as, type Store } from "./store.ts";
  */
 export const ETCD_VERSION = "3.6.5";
 export const CLUSTER_VERSION = "3.6.0";
-
-interface Answer {
-  readonly header: Header;
-}
 
 /** The URLs of the API servers, for a client that has called this one at `address`. */
 export type ClientUrls = (address: string) => readonly string[];
@@ -174,15 +170,20 @@ export class AuthService {
   }
 
   /** As in etcd, it needs no token, but refuses an invalid one. */
-  async authStatus({ token }: Call): Promise<Answer & { readonly enabled: boolean; readonly authRevision: number }> {
+  async authStatus(
+    _: unknown,
+    { token }: Call,
+  ): Promise<Answer & { readonly enabled: boolean; readonly authRevision: number }> {
     if (token) this.#login.check(token);
     return { header: await this.#store.newestHeader(), enabled: this.#login.isRequired, authRevision: 1 };
   }
 
-  /** The list of users or roles. It asks the cluster, because some clients test their connection with it. */
-  async emptyList(): Promise<Answer> {
+  /** Always empty. It asks the cluster, because some clients test their connection with it. */
+  async userList(): Promise<Answer> {
     return { header: await this.#store.newestHeader() };
   }
+
+  readonly roleList = this.userList;
 
   async authenticate(user: User): Promise<Answer & { readonly token: string }> {
     return { header: this.#store.header(), token: this.#login.authenticate(user) };

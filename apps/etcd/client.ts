@@ -1,16 +1,32 @@
 /** Reads from a real etcd, for `kv import --from-etcd`. It speaks gRPC, because etcd's JSON gateway may be off. */
-import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
+import { once } from "node:events";
+import { get as httpGet, type IncomingMessage } from "node:http";
+import {
+  type ClientHttp2Session,
+  connect,
+  type IncomingHttpHeaders,
+  type SecureClientSessionOptions,
+} from "node:http2";
+import { get as httpsGet } from "node:https";
 import querystring from "node:querystring";
 import { setTimeout as sleep } from "node:timers/promises";
 import type Long from "long";
 import type { Method } from "protobufjs";
+import { z } from "zod";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { authenticationOff, EtcdError, status } from "./errors.ts";
 import { FrameReader, frameOf } from "./grpc-frames.ts";
 import type { Bounds } from "./key-range.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
-import { type EtcdClientOptions, v2KeysAt } from "./v2-keys.ts";
+
+export interface EtcdClientOptions {
+  readonly url: string;
+  readonly tls: SecureClientSessionOptions;
+  readonly user: { readonly name: string; readonly password: string } | null;
+  /** Idle timeout for each call to etcd. */
+  readonly timeoutMs: number;
+}
 
 export interface EtcdEntry {
   readonly key: Uint8Array;
@@ -172,4 +188,36 @@ export class EtcdClient {
 
 function rangeOf({ from, to }: Bounds): object {
   return { key: from.length === 0 ? ZERO : from, range_end: to ?? ZERO };
+}
+
+const V2_LISTING_BYTES_MAX = 16 * 1024 * 1024;
+const listingSchema = z.object({ node: z.object({ nodes: z.array(z.object({ key: z.string() })).default([]) }) });
+
+/**
+ * The top-level keys and directories of etcd's v2 store, which the v3 API does not show; none if the v2 API is off.
+ * Null if they cannot be listed.
+ */
+async function v2KeysAt({ url, tls, user, timeoutMs }: EtcdClientOptions): Promise<string[] | null> {
+  const get = url.startsWith("https:") ? httpsGet : httpGet;
+  const auth = user && `${user.name}:${user.password}`;
+  const options = { secureContext: tls.secureContext, auth, agent: false, signal: AbortSignal.timeout(timeoutMs) };
+  const request = get(`${url}/v2/keys/`, options).on("error", () => undefined);
+  try {
+    // A port that speaks only gRPC has no v2 API.
+    const [response] = (await once(request, "response").catch(() => [])) as [IncomingMessage?];
+    if (!response) return options.signal.aborted ? null : [];
+    if (response.statusCode !== 200) return [401, 403, 500, 503].includes(response.statusCode ?? 0) ? null : [];
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    for await (const chunk of response) {
+      bytes += chunk.length;
+      if (bytes > V2_LISTING_BYTES_MAX) return null;
+      chunks.push(chunk);
+    }
+    return listingSchema.parse(JSON.parse(Buffer.concat(chunks).toString())).node.nodes.map(({ key }) => key);
+  } catch {
+    return null;
+  } finally {
+    request.destroy();
+  }
 }

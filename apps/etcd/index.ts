@@ -4,11 +4,10 @@ import { fileURLToPath } from "node:url";
 
 export type { MoveLeader } from "./administration.ts";
 export type { ApiServerOptions } from "./api-server.ts";
-export type { EtcdClient, EtcdEntry } from "./client.ts";
+export type { EtcdClient, EtcdClientOptions, EtcdEntry } from "./client.ts";
 export { type EtcdError, status } from "./errors.ts";
 export { type Bounds, below } from "./key-range.ts";
 export type { ReplicaReport } from "./reports.ts";
-export type { EtcdClientOptions } from "./v2-keys.ts";
 
 /** The compiled `kv` must use `require`, because it runs without a module loader (build/start-program.ts). */
 export async function loadEtcd(): Promise<typeof import("./api-server.ts")> {

@@ -46,11 +46,7 @@ export function only(key: Uint8Array): Bounds & { readonly to: Uint8Array } {
 }
 
 export function contains({ from, to }: Bounds, key: Uint8Array): boolean {
-  return compareBytes(from, key) <= 0 && (to === null || compareBytes(key, to) < 0);
-}
-
-export function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  return Buffer.compare(a, b);
+  return Buffer.compare(from, key) <= 0 && (to === null || Buffer.compare(key, to) < 0);
 }
 
 export function below(prefix: Uint8Array): Bounds {

@@ -9,9 +9,9 @@ import type { WithEncodedEntries } from "./encoded-entries.ts";
 import { codeOf, failAfterWrite } from "./errors.ts";
 import { boundsOf } from "./key-range.ts";
 import type {
+  Answer,
   DeleteRangeRequest,
   DeleteRangeResponse,
-  Header,
   KeyValue,
   PutRequest,
   PutResponse,
@@ -129,7 +129,7 @@ export class KvService {
     return await executeTransaction(this.#store, request, call);
   }
 
-  async compact({ revision }: { readonly revision: Long }): Promise<{ readonly header: Header }> {
+  async compact({ revision }: { readonly revision: Long }): Promise<Answer> {
     await this.#store.compaction.compact(numberOf(revision));
     return { header: this.#store.header() };
   }

@@ -9,7 +9,7 @@ import { reportsSharedLease } from "../../protocol/store/refusal-messages.ts";
 import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { type Call, type StreamCall, UNANSWERED_MAX } from "./calls.ts";
 import { codeOf, failAfterWrite, leaseTooLong } from "./errors.ts";
-import type { Header } from "./messages.ts";
+import type { Answer, Header } from "./messages.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
 import { writeRevocation } from "./queue-writes.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
@@ -18,8 +18,7 @@ interface LeaseId {
   readonly ID: Long;
 }
 
-interface Granted extends LeaseId {
-  readonly header: Header;
+interface Granted extends LeaseId, Answer {
   readonly TTL: number;
 }
 
@@ -56,7 +55,7 @@ export class LeaseService {
     return { header: header ?? failAfterWrite(), ...lease };
   }
 
-  async leaseRevoke({ ID }: LeaseId, { signal }: Call): Promise<{ readonly header: Header }> {
+  async leaseRevoke({ ID }: LeaseId, { signal }: Call): Promise<Answer> {
     const { revision } = as("leaseRevoked", await writeRevocation(this.#store, leaseBytes(ID), { signal }));
     return { header: this.#store.header(revision) };
   }
@@ -64,10 +63,7 @@ export class LeaseService {
   /** Returns TTL 0 for a lease that no longer exists. */
   async leaseKeepAlive(requests: AsyncIterable<LeaseId>, call: StreamCall<Granted>): Promise<void> {
     const answers = new Set<Promise<void>>();
-    let fail: (error: unknown) => void = () => undefined;
-    const failed = new Promise<never>((_, reject) => {
-      fail = reject;
-    });
+    const { promise: failed, reject: fail } = Promise.withResolvers<never>();
     const renewAll = async (): Promise<void> => {
       for await (const { ID } of requests) {
         // Not awaited, so that the SDK can bundle renewals into one request.

@@ -4,16 +4,12 @@ import type { StoreEntry } from "../../protocol/store/store-commands.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import { EtcdError, status } from "./errors.ts";
 import { requireKey } from "./key-range.ts";
-import type { Header, KeyValue } from "./messages.ts";
+import type { Answer, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
 import { announce, entriesOf, leave, queueOf, type Waiter, waitUntilFirst } from "./queue.ts";
 import { writeRelease } from "./queue-writes.ts";
 import { as, type Store } from "./store.ts";
-
-interface Answer {
-  readonly header: Header;
-}
 
 interface Named {
   readonly name: Uint8Array;

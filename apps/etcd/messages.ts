@@ -11,6 +11,10 @@ export interface Header {
   readonly raft_term: number;
 }
 
+export interface Answer {
+  readonly header: Header;
+}
+
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly create_revision?: number | undefined;
@@ -40,8 +44,7 @@ export interface RangeRequest extends KeyRange {
   readonly max_create_revision: Long;
 }
 
-export interface RangeResponse {
-  readonly header: Header;
+export interface RangeResponse extends Answer {
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;
   readonly count: number;
@@ -56,8 +59,7 @@ export interface PutRequest {
   readonly ignore_lease: boolean;
 }
 
-export interface PutResponse {
-  readonly header: Header;
+export interface PutResponse extends Answer {
   readonly prev_kv?: KeyValue | undefined;
 }
 
@@ -65,8 +67,7 @@ export interface DeleteRangeRequest extends KeyRange {
   readonly prev_kv: boolean;
 }
 
-export interface DeleteRangeResponse {
-  readonly header: Header;
+export interface DeleteRangeResponse extends Answer {
   readonly deleted: number;
   readonly prev_kvs: readonly KeyValue[];
 }
@@ -101,8 +102,7 @@ export interface ResponseOp {
   readonly response_txn?: TxnResponse | undefined;
 }
 
-export interface TxnResponse {
-  readonly header: Header;
+export interface TxnResponse extends Answer {
   readonly succeeded: boolean;
   readonly responses: readonly ResponseOp[];
 }

@@ -5,7 +5,7 @@
  */
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreEntry, StoreResultOf } from "../../protocol/store/store-commands.ts";
-import { type Bounds, compareBytes, contains } from "./key-range.ts";
+import { type Bounds, contains } from "./key-range.ts";
 import { as, type ReadOptions, type Store } from "./store.ts";
 
 export interface Wanted {
@@ -129,6 +129,6 @@ export class Between implements Moment {
     const isChanged = ({ key }: StoreEntry): boolean => this.#changed.some((range) => contains(range, key));
     const before = (await this.#before.all(bounds, keysOnly)).filter((entry) => !isChanged(entry));
     const after = (await this.#after.all(bounds, keysOnly)).filter(isChanged);
-    return [...before, ...after].sort((a, b) => compareBytes(a.key, b.key));
+    return [...before, ...after].sort((a, b) => Buffer.compare(a.key, b.key));
   }
 }

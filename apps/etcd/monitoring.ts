@@ -17,11 +17,10 @@ type Check = () => Promise<string | null>;
 
 const passes: Check = async () => null;
 
+type MonitoredParts = Readonly<{ store: Store; reports: Reports; leader: Leader; routes: Routes }>;
+
 export class Monitoring {
-  readonly #store: Store;
-  readonly #reports: Reports;
-  readonly #leader: Leader;
-  readonly #routes: Routes;
+  readonly #parts: MonitoredParts;
   readonly #checks: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     // Always live: restarting the API server would not bring replicas back.
     livez: { serializable_read: passes },
@@ -33,11 +32,8 @@ export class Monitoring {
     },
   };
 
-  constructor(parts: { store: Store; reports: Reports; leader: Leader; routes: Routes }) {
-    this.#store = parts.store;
-    this.#reports = parts.reports;
-    this.#leader = parts.leader;
-    this.#routes = parts.routes;
+  constructor(parts: MonitoredParts) {
+    this.#parts = parts;
   }
 
   async page(path: string, query: URLSearchParams): Promise<Page | null> {
@@ -63,26 +59,26 @@ export class Monitoring {
   }
 
   async #alarms(): Promise<readonly string[]> {
-    const raised = await this.#reports.alarms(this.#store.view, { waits: false });
+    const raised = await this.#parts.reports.alarms(this.#parts.store.view, { waits: false });
     return raised.map((alarm) => ALARM[alarm] ?? "UNKNOWN");
   }
 
   async #readFault(serializable: boolean): Promise<string | null> {
     try {
-      if (!serializable) this.#leader.require();
-      await this.#store.history({ serializable, timeoutMs: ANSWER_MS });
+      if (!serializable) this.#parts.leader.require();
+      await this.#parts.store.history({ serializable, timeoutMs: ANSWER_MS });
       return null;
     } catch (error) {
-      return this.#store.failureOf("a probe", error).details;
+      return this.#parts.store.failureOf("a probe", error).details;
     }
   }
 
   async #metrics(): Promise<string> {
-    const store = this.#store;
-    const [fault, bytes] = await Promise.all([this.#readFault(false), this.#reports.storeBytes(store.view)]);
+    const { store, reports, routes } = this.#parts;
+    const [fault, bytes] = await Promise.all([this.#readFault(false), reports.storeBytes(store.view)]);
     const { user, system } = process.cpuUsage();
     const one = (value: number, labels = ""): readonly Sample[] => [[labels, value]];
-    const calls = [...this.#routes].map(([path, { method, counts }]) => {
+    const calls = [...routes].map(([path, { method, counts }]) => {
       const [, service, name] = path.split("/");
       const type = method.requestStream ? "bidi_stream" : method.responseStream ? "server_stream" : "unary";
       return { labels: `grpc_method="${name}",grpc_service="${service}",grpc_type="${type}"`, counts };

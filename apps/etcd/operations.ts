@@ -6,7 +6,7 @@ import { EMPTY } from "../../protocol/base/bytes.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommand, StoreEntry, StoreResult } from "../../protocol/store/store-commands.ts";
 import { invalidSort, keyNotFound, leaseProvided, tooLarge, valueProvided } from "./errors.ts";
-import { type Bounds, boundsOf, compareBytes, isSingle, only, requireKey } from "./key-range.ts";
+import { type Bounds, boundsOf, isSingle, only, requireKey } from "./key-range.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -34,11 +34,11 @@ const SORT = { NONE: 0, ASCEND: 1, DESCEND: 2 } as const;
 const TARGET = { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 } as const;
 
 const COMPARE: Readonly<Record<number, (a: StoreEntry, b: StoreEntry) => number>> = {
-  [TARGET.KEY]: (a, b) => compareBytes(a.key, b.key),
+  [TARGET.KEY]: (a, b) => Buffer.compare(a.key, b.key),
   [TARGET.VERSION]: (a, b) => a.version - b.version,
   [TARGET.CREATE]: (a, b) => a.createRevision - b.createRevision,
   [TARGET.MOD]: (a, b) => a.modRevision - b.modRevision,
-  [TARGET.VALUE]: (a, b) => compareBytes(a.value ?? EMPTY, b.value ?? EMPTY),
+  [TARGET.VALUE]: (a, b) => Buffer.compare(a.value ?? EMPTY, b.value ?? EMPTY),
 };
 
 export function keyValueOf({ key, value, createRevision, modRevision, version, lease }: StoreEntry): KeyValue {

@@ -8,37 +8,22 @@ import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { EtcdError, status } from "./errors.ts";
 import type { Leader } from "./leader.ts";
 import type { Login } from "./login.ts";
-import type { Handler, Services, StreamHandler } from "./services.ts";
+import { type Handler, handlerOf, type Services, type StreamHandler } from "./services.ts";
 import type { Store } from "./store.ts";
 
 const MEMBERS = "this API server is the only member that etcd's clients see; change the replicas with: kv view";
+const SNAPSHOTS = "etcd snapshots are not supported; save a Quorate snapshot with: kv snapshot save";
 const USERS = "this API server uses its own client key and has no users; grant rights with: kv client grant";
 
 /** The calls of etcd that the API server does not serve, each with the reason that its callers get. */
-const UNSERVED: Readonly<Record<string, string>> = {
-  ...of("etcdserverpb.Cluster", MEMBERS, ["MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote"]),
-  ...of(
-    "etcdserverpb.Maintenance",
-    "etcd snapshots are not supported; save a Quorate snapshot with: kv snapshot save",
-    ["Snapshot"],
-  ),
-  ...of("etcdserverpb.Maintenance", "etcd downgrades are not supported; see: kv view upgrade", ["Downgrade"]),
-  ...of("etcdserverpb.Auth", USERS, [
-    "AuthEnable",
-    "AuthDisable",
-    "UserAdd",
-    "UserGet",
-    "UserDelete",
-    "UserChangePassword",
-    "UserGrantRole",
-    "UserRevokeRole",
-    "RoleAdd",
-    "RoleGet",
-    "RoleDelete",
-    "RoleGrantPermission",
-    "RoleRevokePermission",
-  ]),
-};
+const UNSERVED: readonly (readonly [path: RegExp, reason: string])[] = [
+  [/^\/etcdserverpb\.Cluster\/Member(Add|Remove|Update|Promote)$/, MEMBERS],
+  [/^\/etcdserverpb\.Maintenance\/Snapshot$/, SNAPSHOTS],
+  [/^\/etcdserverpb\.Maintenance\/Downgrade$/, "etcd downgrades are not supported; see: kv view upgrade"],
+  [/^\/etcdserverpb\.Auth\/Auth(Enable|Disable)$/, USERS],
+  [/^\/etcdserverpb\.Auth\/User(Add|Get|Delete|ChangePassword|GrantRole|RevokeRole)$/, USERS],
+  [/^\/etcdserverpb\.Auth\/Role(Add|Get|Delete|GrantPermission|RevokePermission)$/, USERS],
+];
 
 export interface Route {
   readonly handler: Handler;
@@ -67,19 +52,13 @@ const WITHOUT_TOKEN = [
 export function routesOf(services: Services, leader: Leader, store: Store, login: Login): Routes {
   const definitions = loadDefinitions();
   const routes = new Map<string, Route>();
-  for (const [service, handlers] of Object.entries(services)) {
-    for (const [name, handler] of Object.entries(handlers)) {
-      const method = definitions.lookupService(service).methods[name] as Method;
+  for (const [service, served] of Object.entries(services)) {
+    for (const [name, method] of Object.entries(definitions.lookupService(service).methods)) {
       const counts: Counts = { started: 0, ended: new Map() };
       const path = `/${service}/${name}`;
-      routes.set(path, {
-        handler: guarded(handler, { leader, login: WITHOUT_TOKEN.includes(path) ? null : login }, counts, (error) =>
-          store.failureOf(name, error),
-        ),
-        method,
-        counts,
-        ...typesOf(method),
-      });
+      const guards = { leader, login: WITHOUT_TOKEN.includes(path) ? null : login };
+      const handler = guarded(handlerOf(served, method), guards, counts, (error) => store.failureOf(name, error));
+      routes.set(path, { handler, method, counts, ...typesOf(method) });
     }
   }
   return routes;
@@ -89,10 +68,8 @@ export function routesOf(services: Services, leader: Leader, store: Store, login
 export function routeOf(routes: Routes, path: string): Route {
   const route = routes.get(path);
   if (route) return route;
-  throw new EtcdError(
-    status.UNIMPLEMENTED,
-    Object.hasOwn(UNSERVED, path) ? `${UNSERVED[path]}` : `unknown method ${path}`,
-  );
+  const [, reason = `unknown method ${path}`] = UNSERVED.find(([pattern]) => pattern.test(path)) ?? [];
+  throw new EtcdError(status.UNIMPLEMENTED, reason);
 }
 
 function guarded(
@@ -134,8 +111,4 @@ function guarded(
           : answer(requests, call),
       ),
   };
-}
-
-function of(service: string, reason: string, calls: readonly string[]): Record<string, string> {
-  return Object.fromEntries(calls.map((call) => [`/${service}/${call}`, reason]));
 }

@@ -1,5 +1,7 @@
 /** The calls that the API server serves, each with its handler (docs/reference/etcd.md). */
+import type { Method } from "protobufjs";
 import type { Clock } from "../../client/base/ports.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import { AuthService, type ClientUrls, ClusterService, MaintenanceService, type MoveLeader } from "./administration.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import { HealthService } from "./health-service.ts";
@@ -26,10 +28,9 @@ export interface StreamHandler {
 }
 
 export type Handler = UnaryHandler | StreamHandler;
-export type Services = Readonly<Record<string, Readonly<Record<string, Handler>>>>;
 
-const unary = (answer: Unary): Handler => ({ streams: false, answer });
-const streaming = (answer: Streaming): Handler => ({ streams: true, answer });
+/** Each call of definitions/ is served by the method of the same name, such as `hashKV` for HashKV. */
+export type Services = Readonly<Record<string, object>>;
 
 interface ServiceParts {
   readonly store: Store;
@@ -41,65 +42,22 @@ interface ServiceParts {
 }
 
 export function servicesOf({ store, clock, reports, login, clientUrls, moveLeader }: ServiceParts): Services {
-  const kv = new KvService(store);
-  const lease = new LeaseService(store);
-  const cluster = new ClusterService(store, clientUrls);
-  const maintenance = new MaintenanceService(store, reports, moveLeader);
-  const auth = new AuthService(store, login);
-  const lock = new LockService(store);
-  const election = new ElectionService(store);
-  const health = new HealthService(store, clock);
+  const watch: Streaming = (requests, call) => serveWatches(store, requests, call);
   return {
-    "etcdserverpb.KV": {
-      Range: unary((request, call) => kv.range(request, call)),
-      RangeStream: streaming((requests, call) => kv.rangeStream(requests, call)),
-      Put: unary((request) => kv.put(request)),
-      DeleteRange: unary((request, call) => kv.deleteRange(request, call)),
-      Txn: unary((request, call) => kv.txn(request, call)),
-      Compact: unary((request) => kv.compact(request)),
-    },
-    "etcdserverpb.Watch": {
-      Watch: streaming((requests, call) => serveWatches(store, requests, call)),
-    },
-    "etcdserverpb.Lease": {
-      LeaseGrant: unary((request) => lease.leaseGrant(request)),
-      LeaseRevoke: unary((request, call) => lease.leaseRevoke(request, call)),
-      LeaseKeepAlive: streaming((requests, call) => lease.leaseKeepAlive(requests, call)),
-      LeaseTimeToLive: unary((request) => lease.leaseTimeToLive(request)),
-      LeaseLeases: unary(() => lease.leaseLeases()),
-    },
-    "etcdserverpb.Cluster": {
-      MemberList: unary((request, call) => cluster.memberList(request, call)),
-    },
-    "etcdserverpb.Maintenance": {
-      Alarm: unary((request) => maintenance.alarm(request)),
-      Status: unary(() => maintenance.status()),
-      Defragment: unary(() => maintenance.defragment()),
-      Hash: unary(() => maintenance.hash()),
-      HashKV: unary((request) => maintenance.hashKV(request)),
-      MoveLeader: unary((request) => maintenance.moveLeader(request)),
-    },
-    "etcdserverpb.Auth": {
-      AuthStatus: unary((_, call) => auth.authStatus(call)),
-      Authenticate: unary((request) => auth.authenticate(request)),
-      UserList: unary(() => auth.emptyList()),
-      RoleList: unary(() => auth.emptyList()),
-    },
-    "v3lockpb.Lock": {
-      Lock: unary((request, call) => lock.lock(request, call)),
-      Unlock: unary((request, call) => lock.unlock(request, call)),
-    },
-    "v3electionpb.Election": {
-      Campaign: unary((request, call) => election.campaign(request, call)),
-      Proclaim: unary((request, call) => election.proclaim(request, call)),
-      Leader: unary((request) => election.leader(request)),
-      Observe: streaming((requests, call) => election.observe(requests, call)),
-      Resign: unary((request, call) => election.resign(request, call)),
-    },
-    "grpc.health.v1.Health": {
-      Check: unary((request) => health.check(request)),
-      List: unary(() => health.list()),
-      Watch: streaming((requests, call) => health.watch(requests, call)),
-    },
+    "etcdserverpb.KV": new KvService(store),
+    "etcdserverpb.Watch": { watch },
+    "etcdserverpb.Lease": new LeaseService(store),
+    "etcdserverpb.Cluster": new ClusterService(store, clientUrls),
+    "etcdserverpb.Maintenance": new MaintenanceService(store, reports, moveLeader),
+    "etcdserverpb.Auth": new AuthService(store, login),
+    "v3lockpb.Lock": new LockService(store),
+    "v3electionpb.Election": new ElectionService(store),
+    "grpc.health.v1.Health": new HealthService(store, clock),
   };
+}
+
+export function handlerOf(service: object, { name, responseStream }: Method): Handler {
+  const answer: unknown = Reflect.get(service, name.charAt(0).toLowerCase() + name.slice(1));
+  assert(typeof answer === "function", `the call ${name} has a method`);
+  return { streams: responseStream === true, answer: answer.bind(service) };
 }

@@ -8,10 +8,8 @@ import { RANGE_ENTRIES_MAX, TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from ".
 import {
   type Comparison,
   decodeStoreResult,
-  encodeStoreCommand,
   RELATIONS,
   type StoreCommand,
-  type StoreCommandOf,
   type StoreResult,
   type StoreResultOf,
   TARGETS,
@@ -25,6 +23,7 @@ import { leaseBytes, numberOf, readRevisionOf } from "./numbers.ts";
 import { deleteOperation, hasChanged, type Operation, putOperation, rangeOperation } from "./operations.ts";
 import { retakingFor, writeRelease } from "./queue-writes.ts";
 import { as, type Store } from "./store.ts";
+import { branch } from "./together.ts";
 
 type Fields = Omit<ResponseOp[keyof ResponseOp] & object, "header">;
 
@@ -62,7 +61,8 @@ const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 export async function executeTransaction(store: Store, request: TxnRequest, call: Call): Promise<TxnResponse> {
   const given = transactionOf(request);
   const transaction = withRetaking(given);
-  requireSize(transaction);
+  const room = roomIn(transaction);
+  if (room.parts < 0 || room.depth < 0) throw tooManyOperations();
   const isWrite = writes(transaction);
   const { compaction } = store;
   const pastRevisions = pastRevisionsOf(request);
@@ -71,7 +71,7 @@ export async function executeTransaction(store: Store, request: TxnRequest, call
   const lost = new Set(isWrite ? pastRevisions.filter((revision) => !compaction.keeps(revision)) : []);
   // As for DeleteRange. Other transactions save the cost of a signal.
   const options = deletes(transaction) ? { signal: call.signal } : {};
-  const release = options.signal && { keys: deletedKeys(transaction), room: roomIn(transaction) };
+  const release = options.signal && { keys: deletedKeys(transaction), room };
   const send = async (entriesMax: number): Promise<StoreResultOf<"txn">> => {
     const command = commandOf(transaction, (each) => limited(failingAt(lost, each), entriesMax));
     if (release) return as("txn", await writeRelease(store, { ...release, command }, options));
@@ -203,12 +203,7 @@ function comparisonOf(compare: Compare): Comparison[] {
   return sign === ">" || sign === "!=" ? [] : [{ ...bounds, ...NEVER }];
 }
 
-/** @throws EtcdError if the transaction is larger than the store allows */
-function requireSize(transaction: Transaction): void {
-  const { parts, depth } = sizeOf(transaction);
-  if (parts > TXN_PARTS_MAX || depth > TXN_DEPTH_MAX) throw tooManyOperations();
-}
-
+/** @throws EtcdError if one of its lists is longer than the store allows */
 function sizeOf({ conditions, success, failure }: Transaction): { readonly parts: number; readonly depth: number } {
   const commandsIn = (list: Transaction["success"]): number =>
     list.reduce((sum, part) => sum + (isStep(part) ? part.operation.commands.length : 1), 0);
@@ -240,15 +235,10 @@ function deletes({ success, failure }: Transaction): boolean {
 function commandOf(
   { conditions, success, failure }: Transaction,
   adapt: (command: StoreCommand) => StoreCommand,
-): StoreCommandOf<"txn"> {
-  const encoded = (part: Step | Transaction): Uint8Array[] =>
-    (isStep(part) ? part.operation.commands.map(adapt) : [commandOf(part, adapt)]).map(encodeStoreCommand);
-  return {
-    type: "txn",
-    conditions: [...conditions],
-    success: success.flatMap(encoded),
-    failure: failure.flatMap(encoded),
-  };
+): StoreCommand {
+  const adapted = (part: Step | Transaction): StoreCommand[] =>
+    isStep(part) ? part.operation.commands.map(adapt) : [commandOf(part, adapt)];
+  return branch([...conditions], success.flatMap(adapted), failure.flatMap(adapted));
 }
 
 function executedOf({ success, failure }: Transaction, result: StoreResult): Executed {

@@ -9,7 +9,7 @@ import Long from "long";
 import { type StreamCall, UNANSWERED_MAX } from "./calls.ts";
 import { isFiller } from "./compaction.ts";
 import { codeOf, compacted } from "./errors.ts";
-import { type Bounds, boundsOf, compareBytes } from "./key-range.ts";
+import { type Bounds, boundsOf } from "./key-range.ts";
 import type { Header, KeyRange, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
@@ -75,7 +75,7 @@ export async function serveWatches(
     call.signal.addEventListener("abort", () => resolve(), { once: true });
   });
   try {
-    await Promise.race([watches.serve(requests).then(() => gone), watches.failed, gone]);
+    await Promise.race([watches.serve(requests).then(() => gone), watches.failure.promise, gone]);
   } finally {
     watches.close();
   }
@@ -92,23 +92,20 @@ class Watches {
   #nextId = 0;
   #asksForProgress = false;
   #closed = false;
-  #fail: (error: unknown) => void = () => undefined;
   /** Rejects when the call cannot continue. */
-  readonly failed = new Promise<never>((_, reject) => {
-    this.#fail = reject;
-  });
+  readonly failure = Promise.withResolvers<never>();
 
   constructor(store: Store, call: StreamCall<WatchResponse>) {
     this.#store = store;
     this.#call = call;
-    this.failed.catch(() => undefined);
+    this.failure.promise.catch(() => undefined);
   }
 
   async serve(requests: AsyncIterable<WatchRequest>): Promise<void> {
     let count = 0;
     for await (const request of requests) {
       const answer = this.#answerTo(request);
-      this.#lastAnswer = this.#lastAnswer.then(answer).catch(this.#fail);
+      this.#lastAnswer = this.#lastAnswer.then(answer).catch(this.failure.reject);
       if (++count % UNANSWERED_MAX === 0) await this.#lastAnswer;
     }
   }
@@ -129,14 +126,14 @@ class Watches {
     if (cancel) return () => this.#cancel(cancel.watch_id);
     return async () => {
       // The other requests need not wait for this response.
-      if (progress) void this.#tellProgress().catch(this.#fail);
+      if (progress) void this.#tellProgress().catch(this.failure.reject);
     };
   }
 
   async #beginOf(request: CreateRequest): Promise<Beginning> {
     // An empty key means the first possible key.
     const bounds = boundsOf(request.key.length > 0 ? request : { key: Uint8Array.of(0), range_end: request.range_end });
-    if (bounds.to && compareBytes(bounds.from, bounds.to) >= 0) throw new Error("mvcc: watcher range is empty");
+    if (bounds.to && Buffer.compare(bounds.from, bounds.to) >= 0) throw new Error("mvcc: watcher range is empty");
     const start = numberOf(request.start_revision);
     if (start < 0) throw compacted();
     // A watch waits through an outage. Clients that do not want this send `hasleader`.
@@ -169,7 +166,7 @@ class Watches {
     await this.#send({ header, watch_id: watcher.id, created: true });
     const isKept = isNow || this.#store.compaction.keeps(watcher.position + 1);
     const ending = isKept ? this.#follow(watcher) : this.#endCompacted(watcher);
-    void ending.catch(this.#fail);
+    void ending.catch(this.failure.reject);
   }
 
   /** @throws QuorateError */
@@ -184,7 +181,7 @@ class Watches {
     };
     const tell = async (all: readonly WatchedChange[], upTo: number): Promise<void> => {
       const changes = all.filter(({ change }) => !isFiller(change.key));
-      if (changes.length > 0) await this.#tell(watcher, { events: changes.map(eventOf), upTo, fragment });
+      if (changes.length > 0) await this.#tell(watcher, changes.map(eventOf), upTo, fragment);
       else if (progress) await this.#sendUpTo(upTo, { watch_id: id });
     };
     const watcher = new Watcher(this.#store, { id, place, wanted, after, previous, tell });
@@ -204,21 +201,23 @@ class Watches {
     } catch (error) {
       const code = codeOf(error);
       if (code === "COMPACTED") await this.#endCompacted(watcher);
-      else if (code === "NOT_PERMITTED") await this.#end(watcher, 0, this.#store.failureOf("Watch", error).details);
+      else if (code === "NOT_PERMITTED")
+        await this.#end(watcher, { compact_revision: 0, cancel_reason: this.#store.failureOf("Watch", error).details });
       else throw error;
     }
   }
 
   async #endCompacted(watcher: Watcher): Promise<void> {
-    await this.#end(watcher, await this.#store.compaction.firstRevision());
+    const compact_revision = await this.#store.compaction.firstRevision();
+    await this.#end(watcher, { compact_revision, cancel_reason: compacted().details });
   }
 
-  async #end(watcher: Watcher, compact_revision: number, cancel_reason = compacted().details): Promise<void> {
+  async #end(watcher: Watcher, why: Pick<WatchResponse, "compact_revision" | "cancel_reason"> = {}): Promise<void> {
     watcher.close();
     if (!this.#isOpen(watcher)) return;
     this.#watchers.delete(watcher.id.toString());
     this.#told.delete(watcher.id.toString());
-    await this.#send({ watch_id: watcher.id, canceled: true, compact_revision, cancel_reason });
+    await this.#send({ watch_id: watcher.id, canceled: true, ...why });
   }
 
   /** During any wait, the client may cancel a watch and give its id to a new one. */
@@ -228,11 +227,7 @@ class Watches {
 
   async #cancel(id: Long): Promise<void> {
     const watcher = this.#watchers.get(id.toString());
-    if (!watcher) return;
-    watcher.close();
-    this.#watchers.delete(id.toString());
-    this.#told.delete(id.toString());
-    await this.#send({ watch_id: id, canceled: true });
+    if (watcher) await this.#end(watcher);
   }
 
   /**
@@ -279,14 +274,7 @@ class Watches {
   }
 
   /** Splits large responses between revisions, and with `fragment` also within one. */
-  async #tell(
-    watcher: Watcher,
-    {
-      events,
-      upTo,
-      fragment,
-    }: { readonly events: readonly Event[]; readonly upTo: number; readonly fragment: boolean },
-  ): Promise<void> {
+  async #tell(watcher: Watcher, events: readonly Event[], upTo: number, fragment: boolean): Promise<void> {
     let ready = Promise.resolve();
     for (let at = 0; at < events.length && this.#isOpen(watcher);) {
       const end = endOfAnswer(events, at, fragment);

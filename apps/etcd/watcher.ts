@@ -33,7 +33,6 @@ export class Watcher {
   readonly id: Long;
   readonly #store: Store;
   readonly #options: WatcherOptions;
-  readonly #place: WatchSlot;
   #position: number;
   #subscription: Subscription;
   /** Callers of `renew` that wait for a new subscription. */
@@ -46,7 +45,6 @@ export class Watcher {
 
   /** @throws QuorateError BUSY */
   constructor(store: Store, options: WatcherOptions) {
-    this.#place = options.place;
     this.id = options.id;
     this.#store = store;
     this.#options = options;
@@ -113,7 +111,7 @@ export class Watcher {
     this.#closed = true;
     this.#subscription.feed.fail(new Error("the watch was closed"), { atOnce: true });
     this.#subscription.close();
-    this.#place.release();
+    this.#options.place.release();
     for (const resolve of [...this.#asking, ...this.#waiting]) resolve();
   }
 
@@ -125,7 +123,7 @@ export class Watcher {
       if (this.#closed) return null;
       if (this.#asking.length === 0) throw error;
       this.#subscription.close();
-      this.#subscription = this.#place.watch(this.#options.wanted, this.#position);
+      this.#subscription = this.#options.place.watch(this.#options.wanted, this.#position);
       this.#waiting.push(...this.#asking);
       this.#asking = [];
       return null;

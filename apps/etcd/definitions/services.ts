@@ -1,6 +1,6 @@
 /**
  * Members, maintenance, locks and elections of etcd's v3 API, with the field names and numbers of rpc.proto,
- * v3lock.proto and v3election.proto in etcd 3.6. Calls that are not served need no definition (../unserved.ts).
+ * v3lock.proto and v3election.proto in etcd 3.6. Calls that are not served need no definition (../routes.ts).
  */
 
 export const ADMINISTRATION = `
