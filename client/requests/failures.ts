@@ -1,6 +1,6 @@
 /** The errors with which calls reject. */
 
-import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { blockedText } from "../base/clock.ts";
 import { ASK_OUTCOME, type RequestId, UnknownOutcomeError } from "../base/errors.ts";
 import type { Reach } from "../connections/replicas.ts";
@@ -143,12 +143,7 @@ export function refusedBy(call: Call, reason: string): QuorateError {
 }
 
 export function undecodable(call: Call, what: string): QuorateError {
-  const code: ErrorCode = "DECODE_FAILED";
-  return new QuorateError(
-    code,
-    `the cluster's answer cannot be read: ${what}; do client and servers have the same version?`,
-    {
-      ...(sentWrite(call) ? { requestId: sentWrite(call), outcome: "executed" } : {}),
-    },
-  );
+  const requestId = sentWrite(call);
+  const message = `the cluster's answer cannot be read: ${what}; do client and servers have the same version?`;
+  return new QuorateError("DECODE_FAILED", message, requestId ? { requestId, outcome: "executed" } : {});
 }

@@ -16,7 +16,7 @@ import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable
 import type { Requests, RequestsOptions } from "./requests.ts";
 import { allowanceMs } from "./router.ts";
 import { type EndStatus, judgeLocal, judgeOrdered, judgeUnordered, type ReplyVerdict } from "./verdict.ts";
-import type { WrongAnswers } from "./wrong-answers.ts";
+import { resultsIn, type WrongAnswers } from "./wrong-answers.ts";
 
 export interface RepliesOptions extends RequestsOptions {
   readonly crypto: Crypto;
@@ -283,6 +283,6 @@ function heardIn(crypto: Crypto, reply: Reply): (index: number) => ReplicaReply 
   const digest = hex(bytesOf(resultDigest));
   const full = status === "OK" && reply.body === "full" && crypto.sha256(reply.result) === resultDigest;
   // A copy, because the listener may change its bytes before the vote is judged.
-  const results = full ? decoded(() => decodeResults(copyOf(reply.result))) : [];
-  return (index) => ({ replica, status, digest, result: isRejection(results) ? null : (results[index] ?? null) });
+  const results = full ? resultsIn(copyOf(reply.result)) : [];
+  return (index) => ({ replica, status, digest, result: results[index] ?? null });
 }

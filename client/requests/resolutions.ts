@@ -26,30 +26,25 @@ interface ResolvedRequests {
 
 export class Resolutions {
   readonly outcomes = new Outcomes();
-  readonly #calls: Calls;
-  readonly #opening: SessionOpening;
-  readonly #table: RequestTable;
-  readonly #sender: ResolutionsParts["sender"];
+  readonly #parts: ResolutionsParts;
   readonly #requests: ResolvedRequests;
   /** The last session that a RESOLVE has opened. */
   #opened = 0;
 
   constructor(parts: ResolutionsParts, requests: ResolvedRequests) {
-    this.#calls = parts.calls;
-    this.#opening = parts.opening;
-    this.#table = parts.table;
-    this.#sender = parts.sender;
+    this.#parts = parts;
     this.#requests = requests;
   }
 
   /** Whether requests with an unknown outcome must now be resolved or dropped. */
   get windowNarrows(): boolean {
-    return this.#opening.mustEnd || this.#table.windowUsed >= SESSION_WINDOW / 2;
+    return this.#parts.opening.mustEnd || this.#parts.table.windowUsed >= SESSION_WINDOW / 2;
   }
 
   /** Sends a RESOLVE, unless callers still await `target`, whose result then settles `call`. */
   ask(target: ResolveTarget, call: Call): void {
-    const entry = target.session === this.#opening.number ? this.#table.ordered.get(target.sequence) : undefined;
+    const { opening, table } = this.#parts;
+    const entry = target.session === opening.number ? table.ordered.get(target.sequence) : undefined;
     if (entry?.lane !== "write") {
       this.#requests.enqueue(call);
       return;
@@ -65,7 +60,7 @@ export class Resolutions {
    */
   resolve(entry: InFlight): void {
     if (entry.resolver) return;
-    if (this.#sender.keysKnown || this.#opened === entry.session) {
+    if (this.#parts.sender.keysKnown || this.#opened === entry.session) {
       this.#send(entry, entry, (resolution) => this.#requests.conclude(entry, resolution));
       return;
     }
@@ -78,7 +73,7 @@ export class Resolutions {
 
   #send(entry: InFlight, target: ResolveTarget, onAnswer: (resolution: Resolution) => void): void {
     const asked = { lane: "resolve", timeoutMs: Number.POSITIVE_INFINITY } as const;
-    entry.resolver = this.#calls.create(encodeResolve(target), asked, {
+    entry.resolver = this.#parts.calls.create(encodeResolve(target), asked, {
       settle: (result) => {
         const resolution = decoded(() => decodeResolution(result));
         onAnswer(isRejection(resolution) ? { type: "unknown" } : resolution);
@@ -95,15 +90,15 @@ export class Resolutions {
       return;
     }
     entry.resolver = null;
-    for (const waiter of entry.waiters.splice(0)) this.#calls.reject(waiter, error);
+    for (const waiter of entry.waiters.splice(0)) this.#parts.calls.reject(waiter, error);
   }
 
   tellWaiters(entry: InFlight, resolution: Resolution): void {
     const { resolver, waiters } = entry;
     if (waiters.length > 0) {
       const bytes = encodeResolution(resolution);
-      for (const waiter of waiters) this.#calls.settle(waiter, bytes);
+      for (const waiter of waiters) this.#parts.calls.settle(waiter, bytes);
     }
-    if (resolver && this.#calls.detach(resolver) && resolver.entry) this.#table.remove(resolver.entry);
+    if (resolver && this.#parts.calls.detach(resolver) && resolver.entry) this.#parts.table.remove(resolver.entry);
   }
 }

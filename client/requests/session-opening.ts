@@ -86,9 +86,7 @@ export class SessionOpening {
   mustEnd = false;
   /** A visitor is of use only in the session that it visits, and leaves its end to the owner. */
   readonly isVisit: boolean;
-  readonly #clock: Clock;
-  readonly #numbers: SessionNumbers;
-  readonly #crypto: Pick<Crypto, "random">;
+  readonly #parts: OpeningParts;
   #number: number;
   #first: FirstSequences;
   #placed = false;
@@ -97,9 +95,7 @@ export class SessionOpening {
    * With `visits`, it continues the session of that request, from the lowest `ackedBelow` that the request can have.
    */
   constructor(parts: OpeningParts, visits?: ResolveTarget) {
-    this.#clock = parts.clock;
-    this.#numbers = parts.numbers;
-    this.#crypto = parts.crypto;
+    this.#parts = parts;
     this.#number = visits?.session ?? parts.numbers.next(parts.clock);
     this.#first = drawSequences(parts.crypto);
     this.isVisit = visits !== undefined;
@@ -118,8 +114,8 @@ export class SessionOpening {
 
   /** `watermark` is 0 unless the old session expired. Any number above it is valid, regardless of the clock. */
   begin(watermark: number, clockCorrectionMs: number): void {
-    this.#number = this.#numbers.next(this.#clock, watermark, clockCorrectionMs);
-    this.#first = drawSequences(this.#crypto);
+    this.#number = this.#parts.numbers.next(this.#parts.clock, watermark, clockCorrectionMs);
+    this.#first = drawSequences(this.#parts.crypto);
     this.#placed = watermark > 0;
     this.mustEnd = false;
   }
@@ -131,11 +127,11 @@ export class SessionOpening {
   isMisplaced(cluster: { readonly clockCorrectionMs: number }): boolean {
     if (this.#placed) return false;
     this.#placed = true;
-    return Math.abs(this.#number / 1_000 - this.#clock.wallMs() - cluster.clockCorrectionMs) >= OFF_MS_MAX;
+    return Math.abs(this.#number / 1_000 - this.#parts.clock.wallMs() - cluster.clockCorrectionMs) >= OFF_MS_MAX;
   }
 
   refusedAsAhead(): void {
     this.mustEnd = true;
-    this.#numbers.refusedAsAhead();
+    this.#parts.numbers.refusedAsAhead();
   }
 }

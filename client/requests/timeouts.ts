@@ -52,13 +52,8 @@ export class Timeouts {
   }
 
   /** Tracks the oldest pending request. `ordered` is sorted by sequence number. */
-  trackOldest(ordered: Iterable<InFlight>, now: number): void {
-    let oldest: InFlight | undefined;
-    for (const entry of ordered) {
-      if (entry.open === 0 || entry.abandoned) continue;
-      oldest = entry;
-      break;
-    }
+  trackOldest(ordered: IteratorObject<InFlight>, now: number): void {
+    const oldest = ordered.find(({ open, abandoned }) => open !== 0 && !abandoned);
     if (oldest === this.#oldest) return;
     this.#oldest = oldest;
     this.#oldestSince = now;

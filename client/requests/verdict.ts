@@ -5,7 +5,7 @@
 
 import { textOf } from "../../protocol/base/bytes.ts";
 import { assert, assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
-import { Reader } from "../../protocol/base/layout.ts";
+import { readWhole } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -128,12 +128,7 @@ function watermarkOf({ crypto, view, votes }: Judge): number {
   const claims: number[] = [];
   for (const reply of votes.full("SESSION_EXPIRED")) {
     if (crypto.sha256(reply.result) !== reply.resultDigest) continue;
-    const claim = decoded(() => {
-      const reader = new Reader(reply.result);
-      const watermark = reader.u53();
-      reader.end();
-      return watermark;
-    });
+    const claim = decoded(() => readWhole(reply.result, (reader) => reader.u53()));
     if (!isRejection(claim)) claims.push(claim);
   }
   // The W-th highest claim counts, so that faulty replicas cannot push the next session number far ahead.

@@ -11,23 +11,17 @@
  * 3. A stream that is behind moves to a faster sender, if there is one (protocol section 3, "Slow sources").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
+import type { QuorateError } from "../../protocol/base/errors.ts";
 import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
-import { decodeResults } from "../../protocol/store/commands.ts";
-import {
-  decodeStoreResult,
-  type StoreCommand,
-  type StoreCommandOf,
-  type StoreResult,
-  type StoreResultOf,
-} from "../../protocol/store/store-commands.ts";
+import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
 import { SourceRates } from "../base/source-rates.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { SLOW_LINK_STEP_MS } from "../connections/slow-link-budget.ts";
 import type { LoneRequest } from "../requests/sender.ts";
+import { resultsIn, storeResultOf } from "../requests/wrong-answers.ts";
 import { Backlog } from "./backlog.ts";
 import { endOfWatch } from "./ending.ts";
 import { Proof, type Proven } from "./proof.ts";
@@ -237,11 +231,8 @@ export class Stream {
   #resultOf(position: number, { body, result, resultDigest }: Reply): StoreResult | null {
     if (body !== "full" || (position !== this.#sender && result.length > LARGE_RESULT_BYTES)) return null;
     if (this.#options.crypto.sha256(result) !== resultDigest) return null;
-    const read = decoded(() => {
-      const [first, ...more] = decodeResults(result);
-      return first === undefined || more.length > 0 ? null : decodeStoreResult(first);
-    });
-    return isRejection(read) ? null : read;
+    const [first, ...more] = resultsIn(result);
+    return first === undefined || more.length > 0 ? null : storeResultOf(first);
   }
 
   #deliver(proof: Proof): void {
