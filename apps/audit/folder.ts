@@ -9,7 +9,7 @@ import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ClusterFile, clusterOf, shortId } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
-import { decidedBy, followLinks, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { provenBatches } from "../../server/snapshot/history-proof.ts";
 import { historyIn, type LogFile, readLogFile } from "./log-file.ts";
 
@@ -99,14 +99,4 @@ export async function digestAt(
     return null;
   }
   return null;
-}
-
-/** The first view link of `other` that conflicts with `chain`. */
-export function rivalLink(crypto: Crypto, chain: ViewChain, other: ViewChain): Link | null {
-  const { cluster } = chain.genesis;
-  const rival = other.linksFrom(0).find((link, view) => {
-    const own = chain.linkFrom(view);
-    return own !== undefined && decidedBy(crypto, cluster, own) !== decidedBy(crypto, cluster, link);
-  });
-  return rival ?? null;
 }

@@ -20,15 +20,13 @@ import { type Cluster, clusterOf } from "../../protocol/membership/cluster.ts";
 import { findUnhashedEdit } from "../../protocol/membership/cluster-edits.ts";
 import { decidedBy, followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
-import type { Certificate } from "../../protocol/ordering/messages.ts";
-import type { View } from "../../protocol/ordering/view.ts";
 import type { ProvenBatch } from "../../server/recovery/segments.ts";
 import { provenBatches } from "../../server/snapshot/history-proof.ts";
 import type { ScratchState } from "../../server/snapshot/scratch-state.ts";
-import { hasPresentKey } from "../../server/snapshot/standing.ts";
+import { hasPresentVoters, rivalLink } from "../../server/snapshot/standing.ts";
 import { verifySnapshot } from "../../server/snapshot/verify.ts";
 import { firstState, lackingFile } from "./first-state.ts";
-import { logName, OTHER_HISTORY_FILE, rivalLink, snapshotName, type Tail } from "./folder.ts";
+import { logName, OTHER_HISTORY_FILE, snapshotName, type Tail } from "./folder.ts";
 import { historyIn, type LogFile, readLogFile, type Start } from "./log-file.ts";
 import { type Audited, Replay } from "./replay.ts";
 
@@ -243,7 +241,7 @@ class Walk {
         const areSigned = history.from === previous.instance + 1 && previous !== head.start;
         return this.#reportMismatch(`${name}: ${from} does not continue the preceding history`, areSigned);
       }
-      const isCurrent = this.#hasPresentKeys(history.proof.certificate);
+      const isCurrent = hasPresentVoters(this.#chain, history.proof.certificate);
       for (const batch of proven) {
         this.#other?.compare(batch, history.proof.certificate.view);
         await this.#batch(batch, isCurrent);
@@ -401,15 +399,6 @@ class Walk {
     const restsOnOldKeys = start.restsOnOldKeys || endsWithOldKeys;
     this.#visitor.end?.({ after: start.after, last: this.#executed, restsOnOldKeys });
     await this.close();
-  }
-
-  /**
-   * Whether current keys vouch for the certificate. One correct replica's vote proves the whole log up to that
-   * instance.
-   */
-  #hasPresentKeys({ view, votes }: Certificate): boolean {
-    const voters = { view: this.#chain.of(view) as View, newest: this.#chain.newest };
-    return votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= voters.newest.weakQuorum;
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { isLockKey } from "../../protocol/store/lock-queue.ts";
-import type { SnapshotContents } from "../../server/snapshot/contents.ts";
+import type { SnapshotContents } from "../../server/snapshot/verify.ts";
 import { NamedKeys } from "../terminal/named-keys.ts";
 import type { KeyValue } from "./jsonl.ts";
 

@@ -6,8 +6,7 @@
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { bytesOf, type Digest, fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { isQueued } from "../../protocol/store/lock-queue.ts";
-import type { SnapshotContents } from "../../server/snapshot/contents.ts";
-import type { SnapshotSummary, VerifiedSnapshot } from "../../server/snapshot/verify.ts";
+import type { SnapshotContents, SnapshotSummary, VerifiedSnapshot } from "../../server/snapshot/verify.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { NamedKeys } from "../terminal/named-keys.ts";

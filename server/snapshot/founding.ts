@@ -20,6 +20,7 @@ import { CHARTER_FILE, type Charter, fingerprintOf, isChartered } from "../../pr
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../storage/base/contract.ts";
 import { SETTINGS } from "../service/administration/settings.ts";
+import { merged } from "../service/sorted-tree.ts";
 import { SERVICE_SPACE } from "../service/state.ts";
 import { charterEntries, type ReadCharter } from "./charter-state.ts";
 import { SNAPSHOT_FILE } from "./file.ts";
@@ -37,6 +38,13 @@ export function needsFounding(cluster: Cluster, state: Pick<StateStore, "applied
   if (!cluster.origin || state.applied.instance > 0) return false;
   const note = state.note(ORIGIN_NOTE);
   return !note || !sameBytes(note, fromHex(cluster.origin.snapshot));
+}
+
+interface StagingOptions {
+  readonly cluster: Cluster;
+  readonly charter?: Charter | null;
+  readonly crypto: Crypto;
+  readonly staged: StagedState;
 }
 
 export interface OriginOptions {
@@ -124,19 +132,12 @@ function hasRun({ journal, repairs }: Storage): boolean {
  * `Storage.install`.
  * @throws QuorateError SNAPSHOT_INVALID, and like `StagedState`
  */
-export async function foundFromSnapshot(options: {
-  readonly directory: string;
-  readonly scratchParent?: string | undefined;
-  readonly cluster: Cluster;
-  readonly charter?: Charter | null;
-  readonly crypto: Crypto;
-  readonly staged: StagedState;
-}): Promise<void> {
-  const { directory, scratchParent = directory, cluster, charter = null, crypto, staged } = options;
+export async function foundFromSnapshot(
+  options: StagingOptions & Pick<OriginOptions, "directory" | "scratchParent">,
+): Promise<void> {
+  const { directory, scratchParent = directory, cluster, charter = null, crypto } = options;
   const file = join(directory, SNAPSHOT_FILE);
-  await withOrigin({ cluster, charter, crypto, file, scratchParent }, (origin) =>
-    stageOrigin({ cluster, charter, crypto, origin, staged }),
-  );
+  await withOrigin({ cluster, charter, crypto, file, scratchParent }, (origin) => stageOrigin({ ...options, origin }));
 }
 
 /**
@@ -173,19 +174,13 @@ export async function withOrigin(
 }
 
 /** Like `foundFromSnapshot`, for a snapshot that is verified already. */
-export async function stageOrigin(options: {
-  readonly cluster: Cluster;
-  readonly charter?: Charter | null;
-  readonly crypto: Crypto;
-  readonly origin: Origin;
-  readonly staged: StagedState;
-}): Promise<void> {
+export async function stageOrigin(options: StagingOptions & { readonly origin: Origin }): Promise<void> {
   await stageEntries(options, await originEntries(options));
 }
 
 /** The first state of a cluster that is founded from this verified snapshot, in key order. */
 export async function originEntries(
-  options: Omit<Parameters<typeof stageOrigin>[0], "staged">,
+  options: Omit<StagingOptions, "staged"> & { readonly origin: Origin },
 ): Promise<Iterable<Entry>> {
   const { cluster, charter, crypto, origin } = options;
   const revisionOffset = charter?.snapshot?.revisionOffset ?? cluster.origin?.revisionOffset;
@@ -200,7 +195,7 @@ export async function originEntries(
   // The empty key stands for the store's revision.
   const written = new Set(keys.filter((key) => key !== ""));
   const store = await newestEntries(origin, { newLevel: charter?.settings.level, revisionOffset, written, leases });
-  return merged(store, added);
+  return merged(added, store, false);
 }
 
 /** The snapshot's own entries of these settings, in key order. */
@@ -212,20 +207,7 @@ function keptSettings({ state }: Origin, keeps: readonly Kept[]): Entry[] {
   });
 }
 
-/** Merges two sequences in key order. If both have a key, `added` wins. */
-function* merged(entries: Iterable<Entry>, added: readonly Entry[]): Generator<Entry> {
-  let at = 0;
-  for (const entry of entries) {
-    for (let next = added[at]; next && next[0] < entry[0]; next = added[++at]) yield next;
-    if (added[at]?.[0] !== entry[0]) yield entry;
-  }
-  yield* added.slice(at);
-}
-
-async function stageEntries(
-  { cluster, crypto, staged }: { readonly cluster: Cluster; readonly crypto: Crypto; readonly staged: StagedState },
-  entries: Iterable<Entry>,
-): Promise<void> {
+async function stageEntries({ cluster, crypto, staged }: StagingOptions, entries: Iterable<Entry>): Promise<void> {
   const { origin } = cluster;
   assert(origin, "only a cluster with an origin has a first state");
   await staged.retain(new Set());

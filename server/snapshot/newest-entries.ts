@@ -20,10 +20,10 @@ import {
 } from "../service/store/entries.ts";
 import { LeaseTable } from "../service/store/lease-table.ts";
 import { Leases } from "../service/store/leases.ts";
-import type { SnapshotContents } from "./contents.ts";
 import type { Entry } from "./image-file.ts";
 import { type RestoredClusters, RestoredLeases } from "./restored-leases.ts";
 import type { ScratchState } from "./scratch-state.ts";
+import type { SnapshotContents } from "./verify.ts";
 
 /** The parts of a verified snapshot that a founding reads. */
 export interface Origin {

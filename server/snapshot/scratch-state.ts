@@ -15,6 +15,7 @@ import { type ImageHeader, imageHeader } from "../../protocol/ordering/image.ts"
 import { type EntryPages, manifestOf } from "../foreign/chunks.ts";
 import type { ForeignStore } from "../foreign/foreign-state.ts";
 import type { StoredState } from "../service/contract.ts";
+import { merged } from "../service/sorted-tree.ts";
 import { type Entry, ImageFile } from "./image-file.ts";
 
 type Database = Level<Uint8Array, Uint8Array>;
@@ -58,14 +59,7 @@ function decodeValue(record: Uint8Array): Uint8Array | null {
 
 /** Both are in key order. */
 function applyChanges(entries: readonly Entry[], changes: readonly ScratchChange[]): Entry[] {
-  const merged: Entry[] = [];
-  let at = 0;
-  for (const { 0: key, 1: value } of changes) {
-    for (let entry = entries[at]; entry && entry[0] <= key; entry = entries[++at])
-      if (entry[0] !== key) merged.push(entry);
-    if (value) merged.push([key, value]);
-  }
-  return merged.concat(entries.slice(at));
+  return [...merged(changes, entries, false)].filter((entry): entry is Entry => entry[1] !== null);
 }
 
 export class ScratchState implements StoredState {

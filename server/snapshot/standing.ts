@@ -5,7 +5,7 @@
 import { sameBytes } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decidedBy, timeOfLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decidedBy, type Link, timeOfLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { snapshotInvalid } from "./file.ts";
@@ -26,17 +26,23 @@ export interface RootHolder {
 /** The longer chain. @throws QuorateError SNAPSHOT_INVALID if the two disagree on how a view ended */
 export function unitedChain(crypto: Crypto, chains: { inFile: ViewChain; known: ViewChain }): ViewChain {
   const { inFile, known } = chains;
-  const { cluster } = known.genesis;
-  for (const [viewId, link] of inFile.linksFrom(0).entries()) {
-    const knownLink = known.linkFrom(viewId);
+  const rival = rivalLink(crypto, known, inFile);
+  if (!rival) return known.newest.id >= inFile.newest.id ? known : inFile;
+  const viewId = inFile.linksFrom(0).indexOf(rival);
+  throw snapshotInvalid(
+    `its change to view ${viewId + 1} differs from the known one: keys of view ${viewId} have signed two histories; use another snapshot`,
+  );
+}
+
+/** The first view link of `other` that conflicts with `chain`. */
+export function rivalLink(crypto: Crypto, chain: ViewChain, other: ViewChain): Link | null {
+  const { cluster } = chain.genesis;
+  const rival = other.linksFrom(0).find((link, view) => {
+    const own = chain.linkFrom(view);
     // Compare the links by digest, which covers the next view and the last instance that the old keys may certify.
-    if (knownLink && decidedBy(crypto, cluster, knownLink) !== decidedBy(crypto, cluster, link)) {
-      throw snapshotInvalid(
-        `its change to view ${viewId + 1} differs from the known one: keys of view ${viewId} have signed two histories; use another snapshot`,
-      );
-    }
-  }
-  return known.newest.id >= inFile.newest.id ? known : inFile;
+    return own !== undefined && decidedBy(crypto, cluster, own) !== decidedBy(crypto, cluster, link);
+  });
+  return rival ?? null;
 }
 
 /** @throws QuorateError SNAPSHOT_INVALID if `view` had ended before this position */
@@ -78,9 +84,14 @@ export function isCurrent(chain: ViewChain, { view, signedBy, instance, certific
   if (present.length < newest.weakQuorum) return false;
   if (certificate === null) return true;
   if (present.filter((holder) => holder.instance === instance).length >= newest.weakQuorum) return true;
+  return hasPresentVoters(chain, certificate);
+}
+
+/** Whether current keys vouch for the certificate. One correct replica's vote proves the whole log up to there. */
+export function hasPresentVoters(chain: ViewChain, certificate: Certificate): boolean {
   // Use the certificate's own view: a forged certificate may claim an instance after the end of its own view.
-  const voters = { view: chain.of(certificate.view) as View, newest };
-  return certificate.votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= newest.weakQuorum;
+  const voters = { view: chain.of(certificate.view) as View, newest: chain.newest };
+  return certificate.votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= chain.newest.weakQuorum;
 }
 
 /** A forged time may be too large for a `Date`. */

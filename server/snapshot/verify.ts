@@ -19,8 +19,10 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile, ClusterOrigin } from "../../protocol/membership/cluster.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { ListedClient } from "../../protocol/ordering/grants.ts";
 import { decodeChunk, type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import { type Certificate, decodeMessage } from "../../protocol/ordering/messages.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { EntryPages } from "../foreign/chunks.ts";
 import { ForeignState, type ForeignStore, UnusableState } from "../foreign/foreign-state.ts";
@@ -28,7 +30,7 @@ import { Confirmers } from "../recovery/confirmers.ts";
 import type { Executor } from "../service/executor.ts";
 import { KvService } from "../service/kv-service.ts";
 import { SERVICE_SPACE } from "../service/state.ts";
-import type { SnapshotContents } from "./contents.ts";
+import type { Version } from "../service/store/contract.ts";
 import { type PlacedRecord, SnapshotReader, snapshotInvalid } from "./file.ts";
 import { provenBatches } from "./history-proof.ts";
 import { findValue } from "./image-file.ts";
@@ -96,6 +98,25 @@ export interface SnapshotSummary {
   /** The members whose signed roots differ. They may be correct, if the log made a false checkpoint true only later. */
   readonly contradictedBy: readonly RootHolder[];
   readonly sha256: Uint8Array;
+}
+
+export interface SnapshotSettings {
+  /** True if every client has all rights. */
+  readonly open: boolean;
+  readonly maxClients: number;
+  readonly history: Retention;
+  readonly clientsMustEncrypt: boolean;
+}
+
+/** The contents after the last instance. The snapshot's `standing` says how far they can be trusted. */
+export interface SnapshotContents extends Pick<Executor["governed"], "grants" | "rules"> {
+  readonly settings: SnapshotSettings;
+  /** Sorted by id. Includes expired grants, and founding clients that were revoked. */
+  readonly clients: readonly ListedClient[];
+  /** Names by signing key or client id (latin1), unordered. */
+  readonly names: ReadonlyMap<string, string>;
+  /** The newest versions, in key order. Valid only while the snapshot's state is open. */
+  keys(prefix?: string): Iterable<readonly [key: string, version: Version]>;
 }
 
 export interface VerifiedSnapshot {

@@ -116,7 +116,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: present keys must prove the end",
     foundBy: "test/component/cli/audit/follow.test.ts",
     file: "apps/audit/walk.ts",
-    find: "this.#hasPresentKeys(history.proof.certificate)",
+    find: "hasPresentVoters(this.#chain, history.proof.certificate)",
     replace: "true",
   },
   {

@@ -252,8 +252,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: the view links of a snapshot are the known ones",
     foundBy: "test/unit/cli/snapshot/standing.test.ts",
     file: "server/snapshot/standing.ts",
-    find: "if (knownLink && decidedBy(",
-    replace: "if (false && decidedBy(",
+    find: "if (!rival) return known",
+    replace: "if (true) return known",
   },
   {
     name: "current-with-former-log",
