@@ -63,8 +63,7 @@ export function packagesOf(files: readonly string[]): Part[] {
   for (const file of files) {
     const [folder] = file.match(/^.*node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/) ?? [];
     if (!folder) continue;
-    const inner = folders.get(folder) ?? new Set();
-    folders.set(folder, inner);
+    const inner = folders.getOrInsert(folder, new Set());
     for (let at = dirname(file); at.length > folder.length; at = dirname(at)) inner.add(at);
   }
   const parts = [...folders].map(([folder, inner]): Part => {

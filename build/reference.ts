@@ -4,7 +4,6 @@
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { pathToFileURL } from "node:url";
 import * as ts from "typescript/ast";
 import {
   type Declared,
@@ -117,7 +116,7 @@ function inheritance(members: readonly Member[], homes: Homes): string {
   for (const member of members) {
     const home = homes.get(member);
     const link = home ? code(nameOf(home.node), home.anchor) : "";
-    names.set(link, [...(names.get(link) ?? []), `\`${nameOf(member)}\``]);
+    names.getOrInsert(link, []).push(`\`${nameOf(member)}\``);
   }
   return [...names].map(([link, each]) => `- As in ${link}: ${each.join(", ")}`).join("\n");
 }
@@ -189,7 +188,7 @@ export function reference(parts: Readonly<Record<string, string>>): string {
   return wrapMarkdown(`${blocks.filter((block) => block !== "").join("\n\n")}\n`);
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   for (const [page, parts] of Object.entries(PAGES)) {
     mkdirSync(dirname(join(ROOT, page)), { recursive: true });
     writeFileSync(join(ROOT, page), reference(parts));

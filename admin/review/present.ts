@@ -92,6 +92,8 @@ export function idOf({ from, to }: KeyRange): string {
   return JSON.stringify([from, to]);
 }
 
+const idsOf = (conditions: readonly Comparison[]): Set<string> => new Set(conditions.map(rangeOf).map(idOf));
+
 /** The ranges that these operations write, or let a party write by an offer; each once. */
 export function rangesAtStake(operations: readonly JointOperation[]): KeyRange[] {
   const ranges = operations.flatMap((operation) => {
@@ -127,7 +129,7 @@ export function guardedBy(
   present: Present | null | undefined,
 ): (range: KeyRange) => boolean {
   const guards = conditions.filter((condition) => judgeGuard(condition, present) !== "weak");
-  const ids = new Set(guards.map(rangeOf).map(idOf));
+  const ids = idsOf(guards);
   // Only the count notices the deletion of a key inside the range, which a put would undo.
   const frozen = withCounts(guards, conditions).filter(({ range, count }) => {
     const found = present?.of(range);
@@ -151,12 +153,7 @@ export function pinnedBy(
     const found = present?.of(range);
     return found && isExact(found) && keysIn(found) === count;
   });
-  const ids = new Set(
-    conditions
-      .filter((each) => namesPresentValue(each, present))
-      .map(rangeOf)
-      .map(idOf),
-  );
+  const ids = idsOf(conditions.filter((each) => namesPresentValue(each, present)));
   // A disputed value may be older than the state that the range's guard was checked against.
   return (key) =>
     ids.has(idOf(key)) || (!present?.of(key)?.isDisputed && frozen.some(({ range }) => contains(range, key)));
@@ -191,7 +188,7 @@ function withCounts(
   guards: readonly Comparison[],
   conditions: readonly Comparison[],
 ): { range: KeyRange; count: number }[] {
-  const capped = new Set(guards.filter(isCap).map(rangeOf).map(idOf));
+  const capped = idsOf(guards.filter(isCap));
   return conditions
     .filter(({ target, relation }) => target === KEY_COUNT_TARGET && RELATIONS[relation] === "=")
     .map((condition) => ({ range: rangeOf(condition), count: condition.number }))
@@ -208,7 +205,7 @@ export function listUnchecked(
   present: Present | null | undefined,
 ): KeyRange[] {
   const unchecked = conditions.filter((condition) => judgeGuard(condition, present) === "unchecked");
-  const ids = new Set(unchecked.map(rangeOf).map(idOf));
+  const ids = idsOf(unchecked);
   const frozen = withCounts(unchecked, conditions).map(({ range }) => range);
   return [...rangesIn(operations), ...frozen].filter((range) => ids.delete(idOf(range)));
 }

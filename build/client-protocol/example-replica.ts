@@ -11,7 +11,7 @@ import { foundingEntries } from "../../server/service/administration/founding-en
 import { Executor } from "../../server/service/executor.ts";
 import { foundingOf } from "../../server/service/executor-options.ts";
 import { kvService } from "../../server/service/kv-service.ts";
-import { administrator, clientId, cluster, clusterFile, session, timeMs } from "./example.ts";
+import { administrator, clientId, clusterFile, numbers, timeMs } from "./example.ts";
 
 export function startExecutor(): Executor {
   const names = [administrator.signKey, bytesOf(clientId)].map((key) => ({ key, name: "alice" }));
@@ -25,16 +25,7 @@ export function startExecutor(): Executor {
 
 export function buildRequest(kind: RequestKind, sequence: number, command: Uint8Array): Uint8Array {
   const ackedBelow = kind === "unordered" ? 0 : 1;
-  return encodeRequest({
-    cluster,
-    client: clientId,
-    session,
-    sequence,
-    ackedBelow,
-    deadlineMs: 0,
-    kind,
-    commands: [command],
-  });
+  return encodeRequest({ ...numbers, sequence, ackedBelow, kind, commands: [command] });
 }
 
 /** Returns the whole result of the reply. */

@@ -115,7 +115,7 @@ export const noiseKeys = initiator.keys();
 // ---- a put and its reply
 
 export const command = encodeCommand({ type: "put", key: utf8("sky"), value: utf8("blue"), ifRevision: null });
-const numbers = { cluster, client: clientId, session, sequence: 1, ackedBelow: 1, deadlineMs: 0 };
+export const numbers = { cluster, client: clientId, session, sequence: 1, ackedBelow: 1, deadlineMs: 0 };
 export const request = encodeRequest({ ...numbers, kind: "ordered", commands: [command] });
 export const requestDigest = crypto.sha256(request);
 export const requestInput = Uint8Array.from(requestStatement(cluster, view.id, requestDigest));

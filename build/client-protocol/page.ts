@@ -1,7 +1,6 @@
 /** `npm run docs` fills in the blocks between the markers of the pages, and leaves their prose alone. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { wrapMarkdown } from "../wrap/prose.ts";
 import { blocks } from "./blocks.ts";
 import { describeFiles } from "./file-blocks.ts";
@@ -27,7 +26,7 @@ export function fillBlocks(page: string, generated: Blocks): string {
   return wrapMarkdown(filled);
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   for (const [page, generate] of Object.entries(PROTOCOL_PAGES)) {
     const path = join(import.meta.dirname, "../..", page);
     writeFileSync(path, fillBlocks(readFileSync(path, "utf8"), generate()));

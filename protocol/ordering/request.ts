@@ -5,7 +5,7 @@
  */
 import { type Digest, latin1Slice } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
+import { Reader, readWhole, Writer } from "../base/layout.ts";
 import { REPLICAS_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../base/limits.ts";
 import { RecentDigest } from "../base/recent-digest.ts";
 import type { VerifyingCrypto } from "../crypto/contract.ts";
@@ -167,10 +167,7 @@ export const SESSION_END = 0;
 
 /** @throws Malformed */
 export function decodeResolve(bytes: Uint8Array): ResolveTarget {
-  const reader = new Reader(bytes);
-  const target = { session: reader.u53(), sequence: reader.u53() };
-  reader.end();
-  return target;
+  return readWhole(bytes, (reader) => ({ session: reader.u53(), sequence: reader.u53() }));
 }
 
 /**

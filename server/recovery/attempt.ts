@@ -48,7 +48,7 @@ export interface AttemptOptions {
   readonly donors: DonorSearch;
   readonly log: ProvenLog;
   readonly held: ReadonlyMap<Digest, number>;
-  readonly logFetch: Pick<LogFetch, "arriving" | "plentiful">;
+  readonly logFetch: Pick<LogFetch, "requests" | "plentiful">;
   readonly emit: (effect: TransferEffect) => void;
 }
 
@@ -360,7 +360,7 @@ export class Attempt {
     const { view, donors, logFetch } = this.#options;
     if (this.#stalledUs < LOG_SILENCE_TIMES * this.#silenceUs(this.donor)) return null;
     // On a slow link, one answer can take longer than the timeout, and another donor would not make it faster.
-    if (this.#needsLog && logFetch.arriving && !this.#logIsOverdue) return null;
+    if (this.#needsLog && logFetch.requests.arriving && !this.#logIsOverdue) return null;
     const other = donors.other(this.donor);
     const isLast = donors.isLast(this.donor);
     // Do not wait for state roots if the log alone would suffice: the members without a root may be fetching state too,

@@ -96,12 +96,8 @@ export class Confirmers {
    * compared has a root.
    */
   next(executed: number, reachable: number): number | null {
-    let next: number | null = null;
-    for (const id of this.#unjudged()) {
-      const first = this.#firstRoot(id, executed, reachable);
-      if (first !== null && (next === null || first < next)) next = first;
-    }
-    return next;
+    const instances = this.#unjudged().flatMap((id) => this.#usableRoots(id, executed, reachable));
+    return instances.length === 0 ? null : Math.min(...instances);
   }
 
   /** The members not yet compared that have a root at exactly this instance. */
@@ -133,7 +129,7 @@ export class Confirmers {
 
   /** Whether enough members can still confirm the state with the known roots. */
   enough(executed: number, reachable: number): boolean {
-    const open = this.#unjudged().filter((id) => this.#firstRoot(id, executed, reachable) !== null);
+    const open = this.#unjudged().filter((id) => this.#usableRoots(id, executed, reachable).length > 0);
     return this.#matched.size + open.length >= this.#needed;
   }
 
@@ -141,13 +137,9 @@ export class Confirmers {
     return this.#members.filter((id) => !this.#matched.has(id) && !this.#differed.has(id) && !this.#excused.has(id));
   }
 
-  #firstRoot(id: ReplicaId, executed: number, reachable: number): number | null {
-    let first: number | null = null;
-    for (const instance of this.#rootsOf(id).keys()) {
-      // The state cannot go back to an earlier root, and one beyond the provable log may be for a made-up instance.
-      if (instance >= executed && instance <= reachable && (first === null || instance < first)) first = instance;
-    }
-    return first;
+  #usableRoots(id: ReplicaId, executed: number, reachable: number): number[] {
+    // The state cannot go back to an earlier root, and one beyond the provable log may be for a made-up instance.
+    return [...this.#rootsOf(id).keys()].filter((instance) => instance >= executed && instance <= reachable);
   }
 
   #compare(id: ReplicaId, instance: number, root: Digest): void {

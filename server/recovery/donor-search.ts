@@ -11,6 +11,7 @@ import { chooseDonor, closestCheckpoint, type DonorChoice, isStale } from "./don
 import type { Offer, Offers } from "./offers.ts";
 import type { Patience } from "./patience.ts";
 import { Rendezvous } from "./rendezvous.ts";
+import type { TransferInput } from "./transfer-contract.ts";
 
 /** How long to wait for the OFFERs of all members before choosing among those received. */
 const OFFERS_WAIT_US = 1_000_000;
@@ -68,19 +69,11 @@ export class DonorSearch {
     this.patience = options.patience;
   }
 
-  start({
-    position,
-    optional,
-    suspects,
-  }: {
-    position: number;
-    optional: boolean;
-    suspects: readonly ReplicaId[];
-  }): void {
+  start({ instance, optional, suspects = [] }: Extract<TransferInput, { type: "started" }>): void {
     this.#suspects = suspects;
     this.#startedUs = this.#options.nowUs();
     this.#sinceUs = this.#startedUs;
-    this.#position = position;
+    this.#position = instance;
     this.#optional = optional;
   }
 

@@ -13,7 +13,6 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { holdsReconfiguration } from "../../protocol/ordering/batch.ts";
 import type { ViewAt } from "../../protocol/ordering/certificate.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
-import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
 import type { Offers } from "./offers.ts";
@@ -39,8 +38,8 @@ export interface LogFetchOptions {
 }
 
 export class LogFetch {
+  readonly requests: LogRequests;
   readonly #options: LogFetchOptions;
-  readonly #requests: LogRequests;
   /** The ranges of the answers being verified. */
   readonly #checking = new Map<ReplicaId, Range>();
   /** The instance below which a member has shown that it lacks the log. */
@@ -51,7 +50,7 @@ export class LogFetch {
 
   constructor(options: LogFetchOptions) {
     this.#options = options;
-    this.#requests = new LogRequests(options.port);
+    this.requests = new LogRequests(options.port);
   }
 
   /** False if the member has lied, or is known to lack the log from `from` on. */
@@ -59,18 +58,10 @@ export class LogFetch {
     return !this.#liars.has(member) && from >= (this.#lacksBelow.get(member) ?? 0);
   }
 
-  get receivedBytes(): number {
-    return this.#requests.receivedBytes;
-  }
-
-  get arriving(): boolean {
-    return this.#requests.arriving;
-  }
-
   /** Estimated bytes of log still to fetch. */
   get missingBytes(): number {
     const { offers, log } = this.#options;
-    return Math.max(0, (offers.target - log.base - log.size) * this.#batchBytes - this.#requests.partialBytes);
+    return Math.max(0, (offers.target - log.base - log.size) * this.#batchBytes - this.requests.partialBytes);
   }
 
   /** True if W members, and therefore a correct one, offer the next batch. */
@@ -83,34 +74,22 @@ export class LogFetch {
     return able.length >= view.weakQuorum;
   }
 
-  onProgress(from: ReplicaId, progress: Progress): void {
-    this.#requests.onProgress(from, progress);
-  }
-
-  connected(peer: ReplicaId): void {
-    this.#requests.connected(peer);
-  }
-
-  disconnected(peer: ReplicaId): void {
-    this.#requests.disconnected(peer);
-  }
-
   /** Requests log up to `target`, avoiding `donor` unless it is null. */
   ask(target: number, donor: ReplicaId | null): void {
     const { view, log } = this.#options;
-    this.#requests.expire();
+    this.requests.expire();
     // While chunks share this replica's link, a slow answer says nothing about its sender.
-    if (donor === null) this.#requests.review(view, log.through + 1);
-    const { open } = this.#requests;
+    if (donor === null) this.requests.review(view, log.through + 1);
+    const { open } = this.requests;
     for (;;) {
       const range = log.gap(target, RANGE_INSTANCES, [...open.values(), ...this.#checking.values()]);
       // A full buffer still needs the batches directly above the state, because it cannot drain without them.
       if (!range || (log.full && range.from !== log.base + 1)) return;
       const willing = view.members.map(({ id }) => id).filter((id) => this.#willing(id, range.from));
       const able = willing.length > 1 ? willing.filter((id) => id !== donor) : willing;
-      const source = this.#requests.eligible(able).find((id) => !this.#checking.has(id));
+      const source = this.requests.eligible(able).find((id) => !this.#checking.has(id));
       if (source === undefined) return;
-      this.#requests.ask(source, { view: view.id, regency: 0 }, range);
+      this.requests.ask(source, { view: view.id, regency: 0 }, range);
     }
   }
 
@@ -119,11 +98,11 @@ export class LogFetch {
     const { self, offers } = this.#options;
     const offer = offers.of(id);
     if (id === self || !offer || offer.logFirst === 0 || offer.logFirst > from || offer.decided < from) return false;
-    return this.serves(id, from) && !this.#requests.avoids(id);
+    return this.serves(id, from) && !this.requests.avoids(id);
   }
 
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): void {
-    if (!this.#requests.answered(from, message)) return;
+    if (!this.requests.answered(from, message)) return;
     if (message.batches.length === 0) {
       // The member's log no longer has this instance, whatever it has offered. Truncating a log is not a fault.
       this.#lacksBelow.set(from, Math.max(this.#lacksBelow.get(from) ?? 0, message.from + 1));
@@ -159,7 +138,7 @@ export class LogFetch {
     const { offers, port, crypto } = this.#options;
     const verdict = judgeSegment(this.#options, segment, { statuses: offers.statuses, known });
     if (verdict.type !== "signed") {
-      this.#requests.avoid(from, "it sent no proven batch", NOTHING_NEW_US);
+      this.requests.avoid(from, "it sent no proven batch", NOTHING_NEW_US);
       return false;
     }
     const { count } = verdict;
@@ -170,7 +149,7 @@ export class LogFetch {
       this.#checking.delete(from);
       // An invalid STATUS is the fault of its signer, so the sender of the batches does not count as a liar.
       if (verdict.holds(valid)) this.#add(from, prefix(segment, usable));
-      else this.#requests.avoid(from, "too few replicas confirm its batches", NOTHING_NEW_US);
+      else this.requests.avoid(from, "too few replicas confirm its batches", NOTHING_NEW_US);
     });
     return true;
   }
@@ -179,7 +158,7 @@ export class LogFetch {
     const { log, proven } = this.#options;
     if (!log.add(segment)) {
       // A useless answer must not count as progress, and without a pause the member would be asked again at once.
-      this.#requests.avoid(from, "it sent nothing new", NOTHING_NEW_US);
+      this.requests.avoid(from, "it sent nothing new", NOTHING_NEW_US);
       return;
     }
     const { batches } = segment;

@@ -79,7 +79,7 @@ export class StateTransfer {
 
   constructor(options: StateTransferOptions) {
     this.#options = options;
-    const { view, self, crypto } = options;
+    const { view } = options;
     this.#port = {
       linkBytesPerSMin: linkBytesPerSMin(options, view),
       debug: options.debug,
@@ -91,23 +91,15 @@ export class StateTransfer {
     this.#offers = new Offers(view, options.viewAt, this.#port);
     this.#log = new ProvenLog(options.logBufferBytesMax ?? LOG_BUFFER_BYTES_MAX);
     this.#donors = new DonorSearch({
-      view,
-      genesis: options.genesis,
-      self,
-      crypto,
+      ...options,
       offers: this.#offers,
       patience: options.patience ?? new Patience(),
       nowUs: () => this.#nowUs,
-      diskFreeBytes: options.diskFreeBytes,
-      rendezvousBytesMin: options.rendezvousBytesMin,
       holdsChunks: () => this.#held.size > 0,
       servesLog: (member, from) => this.#logFetch.serves(member, from),
     });
     this.#logFetch = new LogFetch({
-      view,
-      viewAt: options.viewAt,
-      self,
-      crypto,
+      ...options,
       port: this.#port,
       offers: this.#offers,
       log: this.#log,
@@ -131,7 +123,7 @@ export class StateTransfer {
       target: this.#offers.target,
       bytes,
       bytesTotal,
-      receivedBytes: receivedBytes + partialBytes + this.#logFetch.receivedBytes,
+      receivedBytes: receivedBytes + partialBytes + this.#logFetch.requests.receivedBytes,
       missingBytes: Math.max(0, bytesTotal - bytes - partialBytes) + this.#logFetch.missingBytes,
       replays: !this.#isCommon && this.#offers.target > (attempt?.header.instance ?? 0),
       fetched: attempt?.fetch.complete ?? false,
@@ -159,7 +151,7 @@ export class StateTransfer {
     switch (input.type) {
       case "started":
         this.#nowUs = input.nowUs;
-        this.#donors.start({ position: input.instance, optional: input.optional, suspects: input.suspects ?? [] });
+        this.#donors.start(input);
         this.#held = new Map(input.held);
         this.#offers.forgetRootsBelow(input.instance);
         return;
@@ -170,17 +162,17 @@ export class StateTransfer {
         this.#onMessage(input.from, input.message);
         return;
       case "progress":
-        this.#logFetch.onProgress(input.from, input.progress);
+        this.#logFetch.requests.onProgress(input.from, input.progress);
         this.#phase.attempt?.fetch.onProgress(input.from, input.progress);
         this.#phase.attempt?.trial.onProgress(input.from, input.progress);
         return;
       case "connected":
-        this.#logFetch.connected(input.peer);
+        this.#logFetch.requests.connected(input.peer);
         this.#phase.attempt?.fetch.reconnected(input.peer);
         this.#askOffer(input.peer);
         return;
       case "disconnected":
-        this.#logFetch.disconnected(input.peer);
+        this.#logFetch.requests.disconnected(input.peer);
         return;
       case "verified": {
         const then = this.#verifications.get(input.ticket);

@@ -220,7 +220,7 @@ export class Executor {
   /** Approximate heap usage. A service that does not report its usage counts as 0. */
   get heldBytes(): number {
     const { clients, grants, names, record, service } = this.#parts;
-    return (service.heldBytes ?? 0) + clients.heldBytes + grants.heldBytes + names.heldBytes + record.heldBytes;
+    return (service.heldBytes ?? 0) + clients.stored.heldBytes + grants.heldBytes + names.heldBytes + record.heldBytes;
   }
 
   get space(): ServiceSpaceUse | null {
@@ -237,7 +237,7 @@ export class Executor {
     const { clients, grants, singles, state } = this.#parts;
     if (this.#takenInstance === this.#applied.instance) return null;
     this.#takenInstance = this.#applied.instance;
-    clients.writeChanges(state);
+    clients.stored.writeChanges(state);
     grants.writeChanges(state);
     for (const { part } of singles.values()) part.writeChanges(state);
     return { changes: state.takeGroup(), applied: this.#applied };

@@ -24,28 +24,13 @@ export interface OrderedReply extends Answer {
   readonly request: Request;
 }
 
-type Parts = Pick<
-  StateParts,
-  | "administration"
-  | "charges"
-  | "clients"
-  | "cluster"
-  | "commands"
-  | "crypto"
-  | "level"
-  | "membership"
-  | "parties"
-  | "service"
-  | "space"
->;
-
 export class Screening {
-  readonly #parts: Parts;
+  readonly #parts: StateParts;
   readonly #applied: () => Position;
   /** The queue asks for each waiting request on every tick, and an answer can take the decoding of all its commands. */
   #refusals = { instance: -1, table: new WeakMap<Request, Refusal | null>() };
 
-  constructor(parts: Parts, applied: () => Position) {
+  constructor(parts: StateParts, applied: () => Position) {
     this.#parts = parts;
     this.#applied = applied;
   }

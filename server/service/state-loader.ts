@@ -67,7 +67,7 @@ export class StateLoader {
     if (single && level >= single.level) single.part.load(value);
     else if (level >= SINCE.statementRecord && key.startsWith(RECORD_SPACE)) record.load(key, value);
     else if (level >= SINCE.names && key.startsWith(NAME_SPACE)) names.load(key, value);
-    else clients.load(key, value);
+    else clients.stored.load(key, value);
   }
 
   #loadNamed(name: string, value: Uint8Array): void {
@@ -81,7 +81,7 @@ export class StateLoader {
    */
   isStray(key: string): boolean {
     if (key.startsWith(SERVICE_SPACE) || key.startsWith(WIDE_SPACE) || isStoreEntry(key)) return false;
-    const stray = decoded(() => this.#parts.clients.isStray(key));
+    const stray = decoded(() => this.#parts.clients.stored.isStray(key));
     return stray === true;
   }
 }

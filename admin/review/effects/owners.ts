@@ -145,18 +145,12 @@ function regroupedFolders({ before, after }: Transition, contents: Contents): Ef
     const had = hasFolders(before, prefix);
     const count =
       had === (variant === "per-folder") ? null : countIn(contents.of(rangeOfPrefix(prefix)), "key", () => true);
+    if (count === null) return [];
     const fate = had
       ? "will belong to the party that wrote it, and no longer to the owner of the folder's name"
       : "will belong to the party that wrote the folder's name, whoever wrote the key itself; without that name it will have no owner, so only proposals change it";
-    return count === null
-      ? []
-      : [
-          {
-            code: "OWNER",
-            text: `of ${count} under ${quotedKey(prefix)}, each one in a folder ${fate}`,
-            facts: [["in the folders of", { prefix }]],
-          },
-        ];
+    const text = `of ${count} under ${quotedKey(prefix)}, each one in a folder ${fate}`;
+    return [{ code: "OWNER", text, facts: [["in the folders of", { prefix }]] }];
   });
 }
 

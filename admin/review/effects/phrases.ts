@@ -10,10 +10,6 @@ export const quotedKey = (key: string): string => quotedBytes(bytesOf(key));
 /** For a change that some key of the range has had. */
 export const someKeyText = (range: KeyRange): string => rangeText(range, quotedKey).replace(/^all keys/, "a key");
 
-export function append<K, V>(groups: Map<K, V[]>, key: K, value: V): void {
-  if (!groups.get(key)?.push(value)) groups.set(key, [value]);
-}
-
 /** The characters in a row of 100 columns, after the indentation. */
 const ROW_LENGTH = 96;
 const CUT = "... (the rest is NOT SHOWN here)";

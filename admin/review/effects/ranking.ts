@@ -65,19 +65,9 @@ export function rankEffects(
     if (count === 1 && !code.startsWith("RIGHTS") && code !== "GRANT")
       return [{ code, text: shortened(texts, KIND_ROWS_MAX) }];
     const subject = count === 1 ? `the client ${many.replace(/^clients (\w+)/, "$1s")}` : `${count} ${many}`;
-    return [
-      {
-        code,
-        text: `${[
-          subject,
-          ...factTexts(
-            all.flatMap(({ facts = [] }) => facts),
-            parties,
-            code === "DATA" ? cutToFolder : (prefix, length) => prefix.slice(0, length),
-          ),
-        ].join("; ")} (see the steps)`,
-      },
-    ];
+    const facts = all.flatMap(({ facts = [] }) => facts);
+    const cut: Cut = code === "DATA" ? cutToFolder : (prefix, length) => prefix.slice(0, length);
+    return [{ code, text: `${[subject, ...factTexts(facts, parties, cut)].join("; ")} (see the steps)` }];
   });
   return { effects: plain([...byKind.values()].flat()), mainEffects };
 }

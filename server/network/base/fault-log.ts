@@ -51,13 +51,11 @@ export class FaultLog {
     const nowMs = this.#options.now();
     const who = fault.from === null ? withoutPort(fault.remote) : `replica ${fault.from}`;
     const name = `${fault.source} ${fault.code} ${who}`;
-    let kind = this.#kinds.get(name);
-    if (!kind) {
+    if (!this.#kinds.has(name)) {
       if (this.#kinds.size >= this.#kindsMax) this.#forget(nowMs);
       if (this.#kinds.size >= this.#kindsMax) return;
-      kind = { quietUntilMs: nowMs, suppressed: 0 };
-      this.#kinds.set(name, kind);
     }
+    const kind = this.#kinds.getOrInsert(name, { quietUntilMs: nowMs, suppressed: 0 });
     if (nowMs < kind.quietUntilMs) {
       kind.suppressed++;
       return;

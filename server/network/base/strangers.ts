@@ -19,9 +19,8 @@ export class Strangers<T> {
 
   add(connection: T, address: string): void {
     const name = sourceOf(address);
-    const source = this.#sources.get(name) ?? { name, count: 0 };
+    const source = this.#sources.getOrInsert(name, { name, count: 0 });
     source.count++;
-    this.#sources.set(name, source);
     this.#connections.set(connection, source);
   }
 

@@ -32,8 +32,7 @@ export async function askForViews(crypto: Crypto, known: ViewChain, { host, clie
     chain = longer;
     ask();
   });
-  return await new Promise<void>((resolve) => socket.once("close", () => resolve())).then(() => {
-    clearTimeout(timer);
-    return chain;
-  });
+  await new Promise((resolve) => socket.once("close", resolve));
+  clearTimeout(timer);
+  return chain;
 }

@@ -281,9 +281,8 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     session.client = client;
     session.session = number;
     session.authenticated = true;
-    const sessions = this.#bySession.get(client) ?? new Map<number, ClientSession>();
-    this.#bySession.set(client, sessions);
-    this.#byAccount.set(session.account, (this.#byAccount.get(session.account) ?? new Set()).add(session));
+    const sessions = this.#bySession.getOrInsert(client, new Map());
+    this.#byAccount.getOrInsert(session.account, new Set()).add(session);
     const older = sessions.get(number);
     sessions.set(number, session);
     older?.close(CLOSE_CODES.SUPERSEDED, "SUPERSEDED");

@@ -67,9 +67,8 @@ export class SealedQueue {
     const unanswered = this.#unanswered.get(sender) ?? 0;
     if (unanswered >= SEALED_PER_CONNECTION_MAX) return false;
     this.#unanswered.set(sender, unanswered + 1);
-    const own = this.#waiting.get(sender.account) ?? [];
+    const own = this.#waiting.getOrInsert(sender.account, []);
     own.push({ sender, id, message: copyOf(message) });
-    this.#waiting.set(sender.account, own);
     this.#shed(own);
     this.#begin();
     return true;

@@ -164,12 +164,7 @@ export class PacedLinks implements Links {
   }
 
   #counters(peer: ReplicaId): { sentBytes: number; receivedBytes: number } {
-    let counters = this.#traffic.get(peer);
-    if (!counters) {
-      counters = { sentBytes: 0, receivedBytes: 0 };
-      this.#traffic.set(peer, counters);
-    }
-    return counters;
+    return this.#traffic.get(peer) ?? this.#traffic.getOrInsert(peer, { sentBytes: 0, receivedBytes: 0 });
   }
 
   traffic(peer: ReplicaId): Traffic {

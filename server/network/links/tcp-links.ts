@@ -317,7 +317,8 @@ class TcpLinks implements BareLinks {
 
   onClosed(link: TcpLink, fault: LinkFaultCode | null): void {
     this.#strangers.delete(link);
-    const slot = link.peer === null ? this.#dialled(link) : this.#slots.get(link.peer);
+    const slot =
+      link.peer === null ? this.#slots.values().find(({ dialling }) => dialling === link) : this.#slots.get(link.peer);
     if (fault !== null) this.#events.onFault({ from: link.peer, code: fault, remote: link.remote });
     if (!slot) return;
     if (fault !== null && link.peer !== null) this.#offended(slot);
@@ -332,11 +333,6 @@ class TcpLinks implements BareLinks {
       if (!this.#closed) this.#events.onDisconnected(slot.member.id);
     }
     this.#redialLater(slot);
-  }
-
-  #dialled(link: TcpLink): Slot | undefined {
-    for (const slot of this.#slots.values()) if (slot.dialling === link) return slot;
-    return undefined;
   }
 
   #offended(slot: Slot): void {

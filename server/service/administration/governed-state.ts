@@ -10,11 +10,6 @@ import type { StateParts } from "../state-parts.ts";
 import type { Administration } from "./administration.ts";
 import type { StatementRecord } from "./record.ts";
 
-type Parts = Pick<
-  StateParts,
-  "administration" | "clients" | "grants" | "names" | "parties" | "record" | "settings" | "shared"
->;
-
 export class GovernedState {
   readonly grants: Grants;
   readonly parties: Pick<
@@ -24,9 +19,9 @@ export class GovernedState {
   readonly names: Pick<Names, "get" | "all" | "after">;
   readonly record: Pick<StatementRecord, "first" | "next" | "positionOf" | "read">;
   readonly statements: Pick<Administration, "number" | "floor" | "verdictOn">;
-  readonly #parts: Parts;
+  readonly #parts: StateParts;
 
-  constructor(parts: Parts) {
+  constructor(parts: StateParts) {
     this.#parts = parts;
     this.grants = parts.grants;
     this.parties = parts.parties;

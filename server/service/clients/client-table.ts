@@ -22,7 +22,7 @@
  */
 
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
-import { Malformed } from "../../../protocol/base/errors.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {
   BATCH_REQUESTS_MAX,
@@ -51,7 +51,7 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { REPLY_STATUSES, type ReplyStatus } from "../../../protocol/gateway/client-frames.ts";
 import { decodeResolve, type Request, type ResolveTarget, SESSION_END } from "../../../protocol/ordering/request.ts";
 import { encodeResolution, type Resolution } from "../../../protocol/store/commands.ts";
-import { numberName, type ReplicatedState } from "../state.ts";
+import { numberName } from "../state.ts";
 import {
   type Answer,
   type BatchPlace,
@@ -178,22 +178,9 @@ export class ClientTable {
     return this.size > 0 || this.#store.floor > 0;
   }
 
-  /** All entries must be loaded, in key order, before any other call. @throws Malformed */
-  load(key: string, value: Uint8Array): void {
-    this.#store.load(key, value);
-  }
-
-  /** See `ClientStore.isStray`. @throws Malformed */
-  isStray(key: string): boolean {
-    return this.#store.isStray(key);
-  }
-
-  writeChanges(state: ReplicatedState): void {
-    this.#store.writeChanges(state);
-  }
-
-  get heldBytes(): number {
-    return this.#store.heldBytes;
+  /** All entries must be loaded, in key order, before any other call. */
+  get stored(): Pick<ClientStore, "load" | "isStray" | "writeChanges" | "heldBytes"> {
+    return this.#store;
   }
 
   /** Removes idle clients, and evicts clients while a limit is exceeded. `isMemoryLow` must be replicated state. */
@@ -474,11 +461,6 @@ function pastDeadline(request: Request, place: BatchPlace): boolean {
 function readTarget(request: Request): ResolveTarget | null {
   const command = request.commands[0];
   if (command === undefined) return null;
-  try {
-    const target = decodeResolve(command);
-    return target.session === 0 ? null : target;
-  } catch (error) {
-    if (error instanceof Malformed) return null;
-    throw error;
-  }
+  const target = decoded(() => decodeResolve(command));
+  return isRejection(target) || target.session === 0 ? null : target;
 }
