@@ -152,9 +152,10 @@ export class ForeignState {
     const { crypto, cluster, service, levelNewest, clientLimits: limits, cacheBytesMax } = this.#options;
     const { applied } = this.#store;
     const stored = { get: (key: string): Uint8Array | undefined => this.#read(key) };
+    // This state answers no client.
+    const caches = { cacheBytesMax, newestBytesMax: 0 };
     return this.#guard(
-      () =>
-        new Executor({ crypto, ...foundingOf(cluster), stored, applied, service, levelNewest, limits, cacheBytesMax }),
+      () => new Executor({ crypto, ...foundingOf(cluster), stored, applied, service, levelNewest, limits, ...caches }),
     );
   }
 

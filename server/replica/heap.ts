@@ -53,6 +53,12 @@ const BUFFERS_SHARE = 1 / 2;
 const BUFFERS_SCALE_MIN = 1 / 16;
 /** Maximum size of each cache. */
 const CACHE_BYTES_MAX = 32 * MIB;
+/**
+ * The newest values take at most this share of the process's memory, and of the room that keys have left. That room
+ * excludes the values themselves, so they are gone before a key is refused.
+ */
+const NEWEST_SHARE = 1 / 16;
+const NEWEST_FREE_SHARE = 1 / 4;
 /** The process is measured after this many bytes of requests or batches. */
 const CHECK_BYTES = 2 * MIB;
 /** The garbage that bulk changes may leave, as a share of the live heap. V8 alone lets a large heap grow fourfold. */
@@ -113,6 +119,8 @@ export class Heap {
    * The heap size from which the limits of buffers and caches follow. It is lower than the true one if little is free.
    */
   #scaledBytes: number;
+  /** The estimate of the live heap from which it follows. */
+  #usedBytes = 0;
 
   /** Without `process`, only the heap is bounded. */
   constructor(figures: HeapFigures = V8, process?: ProcessMemory) {
@@ -142,6 +150,7 @@ export class Heap {
   }
 
   #scaleBuffers(usedBytes: number): void {
+    this.#usedBytes = usedBytes;
     const fittingBytes = (this.#fullBytes - usedBytes) / BUFFERS_SHARE;
     this.#scaledBytes = Math.min(this.bytesMax, Math.max(fittingBytes, this.bytesMax * BUFFERS_SCALE_MIN));
   }
@@ -149,6 +158,13 @@ export class Heap {
   /** The current limit for each cache. Caches use the reserve, so they may grow while new keys are refused. */
   get cacheBytesMax(): number {
     return Math.min(CACHE_BYTES_MAX, this.#scaledBytes / 32);
+  }
+
+  /** The current limit for the store's newest small values, which are outside the heap. */
+  get newestBytesMax(): number {
+    if (!this.#process) return this.cacheBytesMax;
+    const freeBytes = this.#process.heapBytesMax - this.#usedBytes;
+    return Math.max(0, Math.min(this.#process.limitBytes * NEWEST_SHARE, freeBytes * NEWEST_FREE_SHARE));
   }
 
   /** The limit for changes that pile up while the disk is slow. The group that is being written can be as large. */

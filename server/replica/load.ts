@@ -13,6 +13,7 @@ import { type Collector, collected } from "../archive/collected.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Executor } from "../service/executor.ts";
 import { type ExecutorOptions, foundingOf } from "../service/executor-options.ts";
+import type { CacheLimit } from "../service/state.ts";
 import type { ChangeListener } from "../service/store/contract.ts";
 import type { Heap } from "./heap.ts";
 
@@ -25,7 +26,7 @@ export interface LoadOptions {
   readonly levelNewest?: number | undefined;
   readonly clientLimits?: ExecutorOptions["limits"];
   readonly garbage?: Collector | undefined;
-  readonly heap?: Pick<Heap, "require" | "cacheBytesMax" | "passed"> | undefined;
+  readonly heap?: (Pick<Heap, "require" | "passed"> & CacheLimit) | undefined;
   /** The trees' listener, which is notified of the stored changes and all later ones. */
   readonly listener?: ChangeListener | undefined;
 }
@@ -96,6 +97,9 @@ function newExecutor(options: LoadOptions): Executor {
     limits: options.clientLimits,
     get cacheBytesMax(): number | undefined {
       return heap?.cacheBytesMax;
+    },
+    get newestBytesMax(): number | undefined {
+      return heap?.newestBytesMax;
     },
   });
 }

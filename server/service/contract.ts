@@ -11,6 +11,10 @@ import type { StoreExtension } from "./store-extension.ts";
 /** The entries of the replicated state by their full names: the name space (one character), then the key. */
 export interface NamedEntries {
   get(name: string): Uint8Array | undefined;
+  /** @internal Like `get`, for an entry that may not be its key's newest version. */
+  getOlder?(name: string): Uint8Array | undefined;
+  /** @internal The entry is no longer its key's newest value, so it need not stay in memory. */
+  release?(name: string): void;
   /** Copies `value`. */
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;

@@ -7,6 +7,7 @@ import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { ClientTableLimits } from "./clients/client-table.ts";
 import type { ServiceFactory, StoredState } from "./contract.ts";
+import type { CacheLimit } from "./state.ts";
 
 /** The parts of the cluster file that execution needs. */
 export interface Founding {
@@ -27,13 +28,11 @@ interface OtherLimits {
   readonly accountWorkMax: number;
 }
 
-export interface ExecutorOptions extends Founding {
+export interface ExecutorOptions extends Founding, CacheLimit {
   readonly crypto: Crypto;
   readonly stored: StoredState;
   readonly applied: Position;
   readonly service: ServiceFactory;
-  /** Size of the value cache, read for each use. The service may use the same amount for its own cache. */
-  readonly cacheBytesMax?: number | undefined;
   /** Only for tests. The limits must be the same on every replica. */
   readonly limits?: Partial<Omit<ClientTableLimits, "maxClients"> & OtherLimits> | undefined;
   /** Only for tests: the newest level that can be executed. */

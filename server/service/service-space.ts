@@ -48,6 +48,7 @@ export class ServiceSpace implements ServiceState {
 
   adopt(counter: CommandCounter): void {
     this.adopted ??= counter;
+    this.#state.hasStore = true;
   }
 
   get(key: string): Uint8Array | undefined {

@@ -7,7 +7,7 @@ import { GRANT_SPACE, isStoreEntry, NAME_SPACE, RECORD_SPACE, SERVICE_SPACE, WID
 import type { StateParts } from "./state-parts.ts";
 import type { ChangeListener } from "./store/contract.ts";
 
-type Parts = Pick<StateParts, "clients" | "grants" | "level" | "names" | "record" | "service" | "singles">;
+type Parts = Pick<StateParts, "clients" | "grants" | "level" | "names" | "record" | "service" | "singles" | "state">;
 
 export class StateLoader {
   readonly #parts: Parts;
@@ -27,7 +27,8 @@ export class StateLoader {
    * @throws QuorateError STORAGE_DAMAGED when no group ever contained such an entry
    */
   load(key: string, value: Uint8Array): void {
-    const { grants, level, service } = this.#parts;
+    const { grants, level, service, state } = this.#parts;
+    state.loaded(key, value);
     try {
       if (key.startsWith(SERVICE_SPACE)) service.load(latin1Part(key, SERVICE_SPACE.length), value);
       else if (key.startsWith(GRANT_SPACE)) grants.load(key, value);

@@ -1,14 +1,15 @@
 /**
  * The replicated state as execution sees it (protocol section 6). Changes are buffered, and written in *groups* of
- * whole instances. A read looks at the buffer, then at the groups that are not yet synced, then at the disk.
+ * whole instances. A read looks at the buffer, then at the groups that are not yet synced, then at the cache and the disk.
  *
  * Keys are latin1 strings whose first character is the name space.
  */
 import { assert } from "../../protocol/base/errors.ts";
 import { BYTES_PER_COST, CHANGE_COST, ENTRY_COST, LOADED_BYTES_PER_COST } from "../../protocol/base/limits.ts";
-import { recall } from "../../protocol/base/memo.ts";
-import type { ServiceState, StoredState } from "./contract.ts";
-import { Arena, ValueCache } from "./value-cache.ts";
+import { type MemoTable, recall } from "../../protocol/base/memo.ts";
+import { Arena } from "./arena.ts";
+import type { NamedEntries, StoredState } from "./contract.ts";
+import { ValueCache } from "./value-cache.ts";
 
 export const SERVICE_SPACE = "k";
 /** A service's entries whose keys are not latin1, from level 13 on (service-space.ts). */
@@ -31,14 +32,24 @@ export const COMPACTION_MARK_ENTRY = "mcompaction";
 
 const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 const CACHED_PER_READ_MAX = 4;
+/** A larger entry is cached only when it is read. Loading it costs little beside sending it. */
+const SMALL_ENTRY_BYTES_MAX = 4 * 1024;
+/** A start caches no more, so that it takes hardly longer. Reads add the rest. */
+const LOADED_BYTES_MAX = 64 * 1024 * 1024;
+const VERSION_CODES: readonly number[] = ["k", "l"].map((space) => space.charCodeAt(0));
 
 /** A null value deletes the key. */
 export type Changes = ReadonlyMap<string, Uint8Array | null>;
 
-/** Read for each use, because it falls as the heap fills. */
-export type CacheLimit = Pick<ServiceState, "cacheBytesMax">;
+/** Read for each use, because they fall as memory fills. */
+export interface CacheLimit {
+  /** For entries that were read. The service may use the same amount for a cache of its own. */
+  readonly cacheBytesMax?: number | undefined;
+  /** For the store's newest small values. Default: `cacheBytesMax`. */
+  readonly newestBytesMax?: number | undefined;
+}
 
-export class ReplicatedState {
+export class ReplicatedState implements NamedEntries {
   readonly #stored: StoredState;
   readonly #limit: CacheLimit;
   readonly #cache: ValueCache;
@@ -50,38 +61,78 @@ export class ReplicatedState {
 
   /** Accumulates the cost of accesses, in `REQUEST_COST` units, whether cached or not. The caller resets it. */
   accessCost = 0;
+  /** Whether the service is the key-value store, whose small versions are cached until it calls `release`. */
+  hasStore = false;
 
   constructor(stored: StoredState, limit: CacheLimit = {}) {
     this.#stored = stored;
     this.#limit = limit;
-    this.#cache = new ValueCache(() => this.cacheBytesMax);
+    const read = (): number => this.cacheBytesMax;
+    this.#cache = new ValueCache({ read, newest: () => limit.newestBytesMax ?? read() });
   }
 
-  /** The service may have a second cache of this size. */
   get cacheBytesMax(): number {
     return this.#limit.cacheBytesMax ?? VALUE_CACHE_BYTES_MAX;
   }
 
+  get cachedBytes(): number {
+    return this.#cache.bytes;
+  }
+
   get(key: string): Uint8Array | undefined {
-    const value = this.#read(key);
+    return this.#charged(this.#read(key, this.#anyEntry));
+  }
+
+  getOlder(key: string): Uint8Array | undefined {
+    return this.#charged(this.#read(key, this.#olderEntry));
+  }
+
+  release(key: string): void {
+    this.#cache.delete(key);
+  }
+
+  /** Call with each entry at a start, before its owner gets it. */
+  loaded(key: string, value: Uint8Array): void {
+    const cache = this.#cache;
+    if (cache.bytes < LOADED_BYTES_MAX && this.#isSmallVersion(key, value) && cache.hasRoom)
+      cache.addNewest(key, value);
+  }
+
+  #charged(value: Uint8Array | undefined): Uint8Array | undefined {
     this.accessCost += ENTRY_COST + (value?.length ?? 0) / LOADED_BYTES_PER_COST;
     return value;
   }
 
-  #read(key: string): Uint8Array | undefined {
+  #read(key: string, cache: MemoTable<string, Uint8Array | undefined>): Uint8Array | undefined {
     const changed = this.#current.get(key);
     if (changed !== undefined) return changed ?? undefined;
     for (let index = this.#inFlight.length - 1; index >= 0; index--) {
       const flying = this.#inFlight[index]?.get(key);
       if (flying !== undefined) return flying ?? undefined;
     }
-    return recall<string, Uint8Array | undefined>(this.#cache, key, this.#load, this.#mayCache);
+    return recall(cache, key, this.#load);
   }
 
   readonly #load = (key: string): Uint8Array | undefined => this.#stored.get(key);
-  readonly #mayCache = (): boolean => this.#cachedLeft-- > 0;
 
-  /** Runs one read command. Only its first few disk reads are cached, so a large range does not evict hot entries. */
+  readonly #olderEntry: MemoTable<string, Uint8Array> = {
+    get: (key) => this.#cache.get(key),
+    set: (key, value) => this.#cachedLeft-- > 0 && this.#cache.addRead(key, value),
+  };
+
+  readonly #anyEntry: MemoTable<string, Uint8Array> = {
+    get: this.#olderEntry.get,
+    set: (key, value) => {
+      if (!this.#isSmallVersion(key, value)) this.#olderEntry.set(key, value);
+      else if (this.#cache.hasRoom || this.#cachedLeft-- > 0) this.#cache.addNewest(key, value);
+    },
+  };
+
+  #isSmallVersion(key: string, { length }: Uint8Array): boolean {
+    return this.hasStore && key.length + length <= SMALL_ENTRY_BYTES_MAX && VERSION_CODES.includes(key.charCodeAt(0));
+  }
+
+  /** Runs one read command. Only its first few disk reads may displace cached entries, so a large range leaves hot ones. */
   reading<T>(read: () => T): T {
     this.#cachedLeft = CACHED_PER_READ_MAX;
     try {
@@ -93,12 +144,19 @@ export class ReplicatedState {
 
   set(key: string, value: Uint8Array): void {
     this.accessCost += CHANGE_COST + value.length / BYTES_PER_COST;
-    this.#current.set(key, this.#arena.copy(value));
+    this.#current.set(key, this.#cacheWritten(key, value) ?? this.#arena.copy(value));
+  }
+
+  /** Other entries only replace cached ones, because many are written and never read. */
+  #cacheWritten(key: string, value: Uint8Array): Uint8Array | undefined {
+    if (this.#isSmallVersion(key, value)) return this.#cache.addNewest(key, value);
+    return this.#cache.delete(key) ? this.#cache.addRead(key, value) : undefined;
   }
 
   delete(key: string): void {
     this.accessCost += CHANGE_COST;
     this.#current.set(key, null);
+    this.#cache.delete(key);
   }
 
   /** The size of the next group so far. */
@@ -111,18 +169,13 @@ export class ReplicatedState {
     const group = this.#current;
     this.#current = new Map();
     this.#inFlight.push(group);
+    this.#cache.trim();
     return group;
   }
 
   /** The oldest group is synced, so its values are read from the disk from now on. */
   groupDurable(): void {
-    const group = this.#inFlight.shift();
-    assert(group, "a group became durable that was not taken");
-    if (this.#cache.isEmpty) return;
-    group.forEach((value, key) => {
-      if (value) this.#cache.refresh(key, value);
-      else this.#cache.delete(key);
-    });
+    assert(this.#inFlight.shift(), "a group became durable that was not taken");
   }
 }
 

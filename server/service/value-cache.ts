@@ -1,94 +1,260 @@
 /**
- * The bounded cache of values (protocol section 6), and the arena allocator that it shares with the buffer of changes.
+ * The entries of the state that stay in memory (docs/internals/store.md, "Values in memory"). They are packed into
+ * *slabs* outside the heap, on two *shelves* with a limit each: the store's newest small values, and other entries that
+ * were read. A full shelf drops its oldest slab.
+ *
+ * Invariants
+ * 1. `get` returns what was last added under a name and not deleted since, or nothing.
+ * 2. A slab is only appended to, so bytes that were returned never change.
+ * 3. A record is *live* while the table has its position. `Slab.liveBytes` counts those records.
  */
+import { hashOfName, NameTable, NO_CELL } from "./name-table.ts";
 
-const SLAB_BYTES = 64 * 1024;
-const PACKED_BYTES_MAX = 4 * 1024;
-/** Up to this length, a separate array is cheaper than a view into a slab. */
-const TINY_BYTES_MAX = 16;
+/** A position is the number of a slab and an offset in it. */
+const OFFSET_BITS = 19;
+const OFFSET_MASK = (1 << OFFSET_BITS) - 1;
+const SLABS_MAX = 1 << (32 - OFFSET_BITS);
+/** Above the threshold at which glibc maps memory (launch.sh), so the system gets a dropped slab back. */
+const NEWEST_SLAB_BYTES = 1 << OFFSET_BITS;
+/** Small, because a service may keep bytes that it has read, and with them their slab. */
+const READ_SLAB_BYTES = 64 * 1024;
+/** Leaves numbers for the slabs of the other shelf. */
+const NEWEST_BYTES_MAX = (SLABS_MAX / 2) * NEWEST_SLAB_BYTES;
+/** A low limit makes slabs smaller, so that dropping one does not empty the shelf. */
+const SHELF_SLABS_MIN = 8;
 
-/**
- * Copies small byte strings into shared *slabs*, which saves allocations and frees their network buffers. A slab lives
- * as long as any of its strings, so an arena's strings should have similar lifetimes.
- */
-export class Arena {
-  #slab = new ArrayBuffer(0);
-  #used = SLAB_BYTES;
+/** A record is the hash and length of the name, the length of the value, the name and the value. */
+const NAME_LENGTH_AT = 4;
+const VALUE_LENGTH_AT = 8;
+const HEADER_BYTES = 12;
 
-  copy(bytes: Uint8Array): Uint8Array {
-    const { length } = bytes;
-    if (length > PACKED_BYTES_MAX || length <= TINY_BYTES_MAX) return new Uint8Array(bytes);
-    if (this.#used + length > SLAB_BYTES) {
-      this.#slab = new ArrayBuffer(SLAB_BYTES);
-      this.#used = 0;
-    }
-    const copy = new Uint8Array(this.#slab, this.#used, length);
-    copy.set(bytes);
-    this.#used += length;
-    return copy;
+interface Shelf {
+  readonly slabBytes: number;
+  readonly bytesMax: () => number;
+  /** The oldest first. */
+  readonly slabs: Set<Slab>;
+  /** The slab that takes new records. */
+  open: Slab | null;
+  bytes: number;
+}
+
+class Slab {
+  readonly number: number;
+  readonly shelf: Shelf;
+  readonly buffer: ArrayBuffer;
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+  usedBytes = 0;
+  liveBytes = 0;
+
+  constructor(number: number, shelf: Shelf, length: number) {
+    this.number = number;
+    this.shelf = shelf;
+    this.buffer = new ArrayBuffer(length);
+    this.bytes = new Uint8Array(this.buffer);
+    this.view = new DataView(this.buffer);
+  }
+
+  positionOf(offset: number): number {
+    return (this.number << OFFSET_BITS) | offset;
+  }
+
+  sizeAt(offset: number): number {
+    const { view } = this;
+    return HEADER_BYTES + view.getUint32(offset + NAME_LENGTH_AT) + view.getUint32(offset + VALUE_LENGTH_AT);
+  }
+
+  hasNameAt(offset: number, name: string): boolean {
+    if (this.view.getUint32(offset + NAME_LENGTH_AT) !== name.length) return false;
+    const { bytes } = this;
+    for (let at = 0; at < name.length; at++)
+      if (bytes[offset + HEADER_BYTES + at] !== name.charCodeAt(at)) return false;
+    return true;
+  }
+
+  valueAt(offset: number): Uint8Array {
+    const start = offset + HEADER_BYTES + this.view.getUint32(offset + NAME_LENGTH_AT);
+    return new Uint8Array(this.buffer, start, this.view.getUint32(offset + VALUE_LENGTH_AT));
+  }
+
+  writeAt(offset: number, hash: number, name: string, value: Uint8Array): void {
+    const { bytes, view } = this;
+    view.setInt32(offset, hash);
+    view.setUint32(offset + NAME_LENGTH_AT, name.length);
+    view.setUint32(offset + VALUE_LENGTH_AT, value.length);
+    for (let at = 0; at < name.length; at++) bytes[offset + HEADER_BYTES + at] = name.charCodeAt(at);
+    bytes.set(value, offset + HEADER_BYTES + name.length);
   }
 }
 
-/** The approximate overhead of a Map entry and a Uint8Array. */
-const ENTRY_BYTES = 128;
+function newShelf(slabBytes: number, bytesMax: () => number): Shelf {
+  return { slabBytes, bytesMax, slabs: new Set(), open: null, bytes: 0 };
+}
 
-/**
- * An approximate LRU cache with two generations. The young one replaces the old one at half of `bytesMax`.
- * Each has its own arena, so a dropped generation is freed completely.
- */
+/** Names are latin1. */
 export class ValueCache {
-  readonly #bytesMax: () => number;
-  #young = new Map<string, Uint8Array>();
-  #old = new Map<string, Uint8Array>();
-  #youngBytes = 0;
-  #arena = new Arena();
+  readonly #table = new NameTable();
+  readonly #newest: Shelf;
+  readonly #read: Shelf;
+  /** By number. */
+  readonly #slabs: (Slab | null)[] = [];
+  readonly #freeNumbers: number[] = [];
 
-  /** `bytesMax` may change. The cache follows as values are added. */
-  constructor(bytesMax: () => number) {
-    this.#bytesMax = bytesMax;
+  /** The limits may change. The table counts towards that of the newest values. */
+  constructor(limits: { readonly newest: () => number; readonly read: () => number }) {
+    this.#newest = newShelf(NEWEST_SLAB_BYTES, () => Math.min(NEWEST_BYTES_MAX, limits.newest()) - this.#table.bytes);
+    this.#read = newShelf(READ_SLAB_BYTES, limits.read);
   }
 
-  get isEmpty(): boolean {
-    return this.#young.size === 0 && this.#old.size === 0;
+  get bytes(): number {
+    return this.#newest.bytes + this.#read.bytes + this.#table.bytes;
   }
 
-  get(key: string): Uint8Array | undefined {
-    const young = this.#young.get(key);
-    if (young) return young;
-    const old = this.#old.get(key);
-    // A large value has its own memory. A cache that holds only a few would otherwise copy one for each read.
-    if (old) this.#keep(key, old, { isOwned: old.length > PACKED_BYTES_MAX });
-    return old;
+  /** Whether another of the newest values would displace none. */
+  get hasRoom(): boolean {
+    const bytesMax = this.#newest.bytesMax();
+    return this.#newest.bytes + Math.min(NEWEST_SLAB_BYTES, bytesMax / SHELF_SLABS_MIN) <= bytesMax;
   }
 
-  set(key: string, value: Uint8Array): void {
-    this.#keep(key, value, { isOwned: false });
+  get(name: string): Uint8Array | undefined {
+    const cell = this.#find(name, hashOfName(name));
+    if (cell === NO_CELL) return undefined;
+    const position = this.#table.positionAt(cell);
+    return this.#slabOf(position).valueAt(position & OFFSET_MASK);
   }
 
-  #keep(key: string, value: Uint8Array, { isOwned }: { readonly isOwned: boolean }): void {
-    const bytes = key.length + value.length + ENTRY_BYTES;
-    const generationBytesMax = this.#bytesMax() / 2;
-    if (bytes > generationBytesMax) {
-      this.delete(key);
-      return;
+  /** Returns the cache's copy, unless it has declined the value. */
+  addNewest(name: string, value: Uint8Array): Uint8Array | undefined {
+    return this.#add(this.#newest, name, value);
+  }
+
+  addRead(name: string, value: Uint8Array): Uint8Array | undefined {
+    return this.#add(this.#read, name, value);
+  }
+
+  /** Returns whether the name was cached. */
+  delete(name: string): boolean {
+    return this.#remove(name, hashOfName(name));
+  }
+
+  /** Frees what exceeds the present limits. */
+  trim(): void {
+    for (const shelf of [this.#newest, this.#read]) this.#dropOldest(shelf, shelf.bytesMax());
+    this.#table.shrink((position) => this.#bury(position));
+  }
+
+  #slabOf(position: number): Slab {
+    return this.#slabs[position >>> OFFSET_BITS] as Slab;
+  }
+
+  #find(name: string, hash: number): number {
+    const table = this.#table;
+    for (let cell = table.find(hash); cell !== NO_CELL; cell = table.find(hash, cell)) {
+      const position = table.positionAt(cell);
+      if (this.#slabOf(position).hasNameAt(position & OFFSET_MASK, name)) return cell;
     }
-    if (this.#youngBytes + bytes > generationBytesMax) {
-      this.#old = this.#young;
-      this.#young = new Map();
-      this.#youngBytes = 0;
-      this.#arena = new Arena();
+    return NO_CELL;
+  }
+
+  #add(shelf: Shelf, name: string, value: Uint8Array): Uint8Array | undefined {
+    const hash = hashOfName(name);
+    this.#remove(name, hash);
+    const size = HEADER_BYTES + name.length + value.length;
+    const slab = this.#slabWithRoom(shelf, size);
+    if (slab === null) return undefined;
+    const offset = slab.usedBytes;
+    if (!this.#enter(slab, hash, size)) return undefined;
+    slab.writeAt(offset, hash, name, value);
+    return slab.valueAt(offset);
+  }
+
+  /** Makes the next `size` bytes of the slab a live record. */
+  #enter(slab: Slab, hash: number, size: number): boolean {
+    if (!this.#table.add(hash, slab.positionOf(slab.usedBytes))) return false;
+    slab.usedBytes += size;
+    slab.liveBytes += size;
+    return true;
+  }
+
+  #remove(name: string, hash: number): boolean {
+    const cell = this.#find(name, hash);
+    if (cell === NO_CELL) return false;
+    const position = this.#table.positionAt(cell);
+    this.#table.remove(cell);
+    this.#bury(position);
+    return true;
+  }
+
+  /** Accounts for a record that has left the table. */
+  #bury(position: number): void {
+    const slab = this.#slabOf(position);
+    slab.liveBytes -= slab.sizeAt(position & OFFSET_MASK);
+    if (slab.liveBytes === 0 && slab !== slab.shelf.open) this.#drop(slab);
+  }
+
+  #slabWithRoom(shelf: Shelf, size: number): Slab | null {
+    const { open } = shelf;
+    if (open !== null && open.usedBytes + size <= open.bytes.length) return open;
+    const bytesMax = shelf.bytesMax();
+    if (size > bytesMax / 2) return null;
+    const usualBytes = Math.min(shelf.slabBytes, Math.floor(bytesMax / SHELF_SLABS_MIN));
+    // A large record gets a slab of its own, so that the open one is not closed half empty.
+    if (size > usualBytes / 4) return this.#addSlab(shelf, size, bytesMax);
+    const slab = this.#addSlab(shelf, usualBytes, bytesMax);
+    if (slab === null) return null;
+    shelf.open = slab;
+    this.#gather(slab);
+    return slab;
+  }
+
+  #addSlab(shelf: Shelf, length: number, bytesMax: number): Slab | null {
+    this.#dropOldest(shelf, bytesMax - length);
+    const number = this.#freeNumbers.pop() ?? this.#slabs.length;
+    if (number >= SLABS_MAX) return null;
+    const slab = new Slab(number, shelf, length);
+    this.#slabs[number] = slab;
+    shelf.slabs.add(slab);
+    shelf.bytes += length;
+    return slab;
+  }
+
+  /** Empties the sparsest slab into a new one, so that overwriting the same keys does not take ever more memory. */
+  #gather(into: Slab): void {
+    let sparsest: Slab | null = null;
+    for (const slab of into.shelf.slabs) {
+      const isSparse = slab !== into && slab.liveBytes <= Math.min(slab.bytes.length, into.bytes.length) / 2;
+      if (isSparse && slab.liveBytes < (sparsest?.liveBytes ?? Number.POSITIVE_INFINITY)) sparsest = slab;
     }
-    this.#young.set(key, isOwned ? value : this.#arena.copy(value));
-    this.#youngBytes += bytes;
+    if (sparsest !== null) this.#drop(sparsest, into);
   }
 
-  /** Replaces a cached value but adds none, because many values are written and never read. */
-  refresh(key: string, value: Uint8Array): void {
-    if (this.#young.has(key) || this.#old.has(key)) this.set(key, value);
+  #dropOldest(shelf: Shelf, bytesMax: number): void {
+    if (shelf.bytes <= bytesMax) return;
+    for (const slab of shelf.slabs) {
+      this.#drop(slab);
+      if (shelf.bytes <= bytesMax) return;
+    }
   }
 
-  delete(key: string): void {
-    this.#young.delete(key);
-    this.#old.delete(key);
+  /** The live records move to `into`, or leave the cache. */
+  #drop(slab: Slab, into: Slab | null = null): void {
+    const table = this.#table;
+    for (let offset = 0, size = 0; slab.liveBytes > 0; offset += size) {
+      size = slab.sizeAt(offset);
+      const hash = slab.view.getInt32(offset);
+      let cell = table.find(hash);
+      while (cell !== NO_CELL && table.positionAt(cell) !== slab.positionOf(offset)) cell = table.find(hash, cell);
+      if (cell === NO_CELL) continue;
+      table.remove(cell);
+      slab.liveBytes -= size;
+      if (into !== null && this.#enter(into, hash, size))
+        into.bytes.set(new Uint8Array(slab.buffer, offset, size), into.usedBytes - size);
+    }
+    const { shelf } = slab;
+    shelf.slabs.delete(slab);
+    shelf.bytes -= slab.bytes.length;
+    if (shelf.open === slab) shelf.open = null;
+    this.#slabs[slab.number] = null;
+    this.#freeNumbers.push(slab.number);
   }
 }

@@ -15,6 +15,7 @@ export function stallingHeap(
       return stalls() ? 0 : Number.POSITIVE_INFINITY;
     },
     cacheBytesMax: 1024 * 1024,
+    newestBytesMax: 1024 * 1024,
     inFlightBytesMax,
     batchCostMax: Number.POSITIVE_INFINITY,
     pendingRequestsMax: Number.POSITIVE_INFINITY,

@@ -42,6 +42,11 @@ export class CountedEntries {
     return this.#named.get(name);
   }
 
+  getOlder(name: string): Uint8Array | undefined {
+    const named = this.#named;
+    return named.getOlder ? named.getOlder(name) : named.get(name);
+  }
+
   add(name: string, value: Uint8Array): void {
     this.include(name);
     this.#named.set(name, value);

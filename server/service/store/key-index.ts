@@ -11,6 +11,13 @@ export interface Author {
   readonly valueBytes: number;
 }
 
+export interface ChangePlace {
+  readonly slot: number;
+  readonly revision: number;
+  readonly index: number;
+  readonly bytes: number;
+}
+
 export class KeyIndex {
   readonly keys = new KeyTable();
   readonly log = new ChangeLog();
@@ -21,10 +28,7 @@ export class KeyIndex {
   currentBytes = 0;
 
   /** Records a change in memory as the newest one of its key. */
-  record(
-    place: { readonly slot: number; readonly revision: number; readonly index: number; readonly bytes: number },
-    header: ChangeHeader & Authorship,
-  ): void {
+  record(place: ChangePlace, header: ChangeHeader & Authorship): void {
     const { keys } = this;
     const { slot, revision, index, bytes } = place;
     const { createRevision, version, lease } = header;

@@ -61,7 +61,7 @@ import {
   writeDeletion,
   writeSummary,
 } from "./entries.ts";
-import { type Author, KeyIndex } from "./key-index.ts";
+import { type Author, type ChangePlace, KeyIndex } from "./key-index.ts";
 import { keptMsByLimits, limitsExceeded, protectedMs, REMOVED_AGE_MS_MIN, retainedMs } from "./retention.ts";
 import { SavedIndex } from "./saved-index.ts";
 import { Stamps } from "./stamps.ts";
@@ -82,7 +82,6 @@ export class KvStore implements Store, StoreHistory {
   readonly saved: SavedIndex;
   readonly #state: ServiceState;
   readonly #level: () => number;
-  readonly #written: (key: string) => void;
   readonly #protectsHistory: () => boolean;
   readonly #shortensHistory: () => boolean;
   readonly #entries: CountedEntries;
@@ -113,12 +112,11 @@ export class KvStore implements Store, StoreHistory {
   #compactions = 0;
   #compacting = false;
 
-  constructor({ state, level, written, protectsHistory = () => false, shortensHistory = () => false }: KvStoreOptions) {
+  constructor({ state, level, protectsHistory = () => false, shortensHistory = () => false }: KvStoreOptions) {
     this.#shortensHistory = shortensHistory;
     this.#protectsHistory = protectsHistory;
     this.#state = state;
     this.#level = level;
-    this.#written = written;
     this.#entries = new CountedEntries(state);
     this.#ages = new Ages(this.#entries);
     this.#stamps = new Stamps(this.#entries);
@@ -406,7 +404,7 @@ export class KvStore implements Store, StoreHistory {
     const content = readChangeHeader(value, revision);
     const slot = this.#keys.load(content.key);
     if (content.version === 0 && this.#keys.versions.get(slot) === 0) throw new Malformed("STORED_DELETION");
-    this.#index.record({ slot, revision, index, bytes: value.length }, content);
+    this.#record({ slot, revision, index, bytes: value.length }, content);
     this.#revision = revision;
     this.#tell(content.key, slot, revision, value);
   }
@@ -468,7 +466,6 @@ export class KvStore implements Store, StoreHistory {
   #replace(revision: number, { key, value }: StoreWrite): void {
     const keys = this.#keys;
     const known = keys.slot(key);
-    this.#written(key);
     if (value === null) {
       assert(known !== undefined, "a deletion names a key that exists");
       this.#index.currentBytes += this.#index.setBase(known, 0);
@@ -529,9 +526,15 @@ export class KvStore implements Store, StoreHistory {
     }
     const entry = writer.view();
     this.#entries.add(changeName(revision, index), entry);
-    this.#index.record({ slot, revision, index, bytes: writer.length }, header);
-    this.#written(key);
+    this.#record({ slot, revision, index, bytes: writer.length }, header);
     this.#tell(key, slot, revision, entry);
+  }
+
+  /** Only a key's newest value stays in memory. */
+  #record(place: ChangePlace, header: ChangeHeader & Authorship): void {
+    this.#versions.release(header.key, place.slot);
+    this.#index.record(place, header);
+    if (header.version === 0) this.#versions.release(header.key, place.slot);
   }
 
   /** Passes the key table's own string, so that the listener can retain it at no memory cost. */
@@ -624,7 +627,6 @@ export class KvStore implements Store, StoreHistory {
 interface KvStoreOptions {
   readonly state: ServiceState;
   readonly level: () => number;
-  readonly written: (key: string) => void;
   /** Whether recent changes are kept even if the history exceeds its limits. */
   readonly protectsHistory?: () => boolean;
   /** Whether a party is near its bounds, so that only recent changes are kept. */

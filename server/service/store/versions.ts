@@ -30,10 +30,9 @@ export class Versions {
 
   /** Null if the key did not exist at this revision. */
   at(key: string, slot: number, revision: number): Version | null {
-    const newest = this.#keys.changes.get(slot);
-    const modRevision = newest === 0 ? this.#keys.baseRevisions.get(slot) : this.#log.revision(newest);
+    const modRevision = this.#newestRevision(slot);
     if (modRevision <= revision) return this.#newest(key, slot, modRevision);
-    const change = this.#log.find(newest, revision);
+    const change = this.#log.find(this.#keys.changes.get(slot), revision);
     if (change !== 0) return this.change(change).version;
     const base = this.#keys.baseRevisions.get(slot);
     return base === 0 || base > revision ? null : this.#stored(key, base, this.#keys.baseIndexes.get(slot));
@@ -123,19 +122,34 @@ export class Versions {
   }
 
   contentOf({ key, slot, modRevision }: NewestVersion): Content {
+    return this.#read(key, modRevision, this.#newestIndex(slot), "get");
+  }
+
+  /** Call before a change replaces the key's newest version, and after a deletion has. */
+  release(key: string, slot: number): void {
+    const revision = this.#newestRevision(slot);
+    if (revision !== 0) this.#state.named?.release?.(this.nameOf(key, revision, this.#newestIndex(slot)));
+  }
+
+  /** 0 for a new key. */
+  #newestRevision(slot: number): number {
     const newest = this.#keys.changes.get(slot);
-    const index = newest === 0 ? this.#keys.baseIndexes.get(slot) : this.#log.index(newest);
-    return this.#read(key, modRevision, index);
+    return newest === 0 ? this.#keys.baseRevisions.get(slot) : this.#log.revision(newest);
+  }
+
+  #newestIndex(slot: number): number {
+    const newest = this.#keys.changes.get(slot);
+    return newest === 0 ? this.#keys.baseIndexes.get(slot) : this.#log.index(newest);
   }
 
   #stored(key: string, revision: number, index: number): Version {
-    return new StoredVersion(revision, () => this.#read(key, revision, index));
+    return new StoredVersion(revision, () => this.#read(key, revision, index, "getOlder"));
   }
 
   /** @throws QuorateError STORAGE_DAMAGED if the entry is missing or older than expected */
-  #read(key: string, revision: number, index: number): Content {
+  #read(key: string, revision: number, index: number, how: "get" | "getOlder"): Content {
     if (!this.#liesUnderKey(revision)) {
-      const stored = this.#entries.get(changeName(revision, index));
+      const stored = this.#entries[how](changeName(revision, index));
       if (stored) return readChange(stored, revision);
       throw damaged("nothing", key, revision);
     }

@@ -1,7 +1,7 @@
 /**
  * The twin oracle: a result depends only on the stored state and the batch. A plain replica only executes. Its *twin*
  * gets the same batches, but also screens requests, answers reads, writes at other times, and restarts. They must give
- * the same replies and store the same entries, and neither may throw. Every hit of a memo is verified.
+ * the same replies, charges and deferrals, and store the same entries, and neither may throw. Every hit of a memo is verified.
  */
 import { deepStrictEqual } from "node:assert";
 import { bytesOf, EMPTY, hex } from "../../../protocol/base/bytes.ts";
@@ -159,9 +159,11 @@ class History {
     const alone = chosen.find(standsAlone);
     const requests = alone ? [alone] : chosen.filter((_, at) => at === 0 || bytesUpTo(chosen, at) < 2 ** 21);
     const batch = this.#plain.propose(requests, random.chance(0.005) ? CLIENT_IDLE_MS_MAX : random.pick(PASSED_MS));
-    const replies = this.#plain.execute(batch);
+    const { replies, ...charges } = this.#plain.outcomeOf(batch, []);
     await this.#plain.write();
-    deepStrictEqual(this.#twin.execute(batch, requests).map(summaryOf), replies.map(summaryOf), "the replies differ");
+    const { replies: twinReplies, ...twinCharges } = this.#twin.outcomeOf(batch, requests);
+    deepStrictEqual(twinReplies.map(summaryOf), replies.map(summaryOf), "the replies differ");
+    deepStrictEqual(twinCharges, charges, "the charges or deferrals differ");
     this.#unwritten.push(batch);
     for (const reply of replies) this.#report.count(`outcomes: ${outcomeOfReply(reply)}`);
     this.#report.count("batches");
@@ -183,7 +185,7 @@ class History {
   async #restart(): Promise<void> {
     const read = this.#draw(["unordered", "unordered", "receipt", "governance"]);
     const before = await this.#read(read);
-    const cacheBytesMax = this.#random.pick([2_048, undefined]);
+    const cacheBytesMax = this.#random.pick([0, 2_048, 32_768, undefined]);
     this.#twin = await Replica.start(this.#twinDisk, { cacheBytesMax, usesSavedIndex: this.#random.chance(0.7) });
     this.#report.count(`restarts: saved index ${this.#twin.savedIndex}`);
     for (const batch of this.#unwritten) this.#twin.execute(batch);

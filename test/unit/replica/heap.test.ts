@@ -168,6 +168,23 @@ test("sustained off-heap memory use puts a replica into its low-memory state, bu
   expect(lowAfter(100)).toBe(false);
 });
 
+test("the newest values take a sixteenth of the process's memory, and give it up before keys are refused", () => {
+  const { fake, outside, heap } = inProcess();
+  const fillTo = (liveMib: number): { valuesMib: number; memoryLow: boolean } => {
+    fake.live = liveMib;
+    fake.collect();
+    fake.ms += 3_000;
+    const { memoryLow } = guarded(heap, 0);
+    outside.mib = 100 + heap.newestBytesMax / MIB;
+    return { valuesMib: outside.mib - 100, memoryLow };
+  };
+  // Without any values, the keys could have 650 MiB.
+  const steps = Array.from({ length: 66 }, (_, at) => fillTo(10 * at));
+  expect(steps[10]?.valuesMib).toBe(62.5);
+  expect(steps.slice(0, -1).filter(({ memoryLow }) => memoryLow)).toEqual([]);
+  expect(steps.at(-1)?.valuesMib).toBe(0);
+});
+
 test("near the process's memory limit, a replica collects garbage and lowers its limit on bytes in flight", () => {
   const { fake, heap } = inProcess();
   fake.garbage = 300;

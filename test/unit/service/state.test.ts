@@ -1,8 +1,8 @@
 /** The overlay in front of the stored state: current, in flight, cache, disk (protocol section 6). */
 import { beforeEach, describe, expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
+import { Arena } from "../../../server/service/arena.ts";
 import { ReplicatedState } from "../../../server/service/state.ts";
-import { Arena, ValueCache } from "../../../server/service/value-cache.ts";
 import { setMemosVerified } from "../../support/verified-memos.ts";
 
 // These tests count the reads of the disk.
@@ -34,7 +34,7 @@ function setUp(cacheBytesMax?: number) {
 }
 
 describe("the in-memory layer over the state store (ReplicatedState)", () => {
-  test("caches a value read from disk, and replaces or removes it when a change becomes durable", () => {
+  test("caches a value read from disk, and replaces or removes it with a change", () => {
     const { disk, state, flush, read } = setUp();
     state.set("ka", bytesOf("one"));
     flush();
@@ -72,56 +72,6 @@ describe("the in-memory layer over the state store (ReplicatedState)", () => {
   });
 });
 
-describe("the value cache", () => {
-  test("keeps recently used values and stays within its byte limit", () => {
-    const cache = new ValueCache(() => 20_000);
-    cache.set("used", bytesOf("x"));
-    for (let index = 0; index < 1000; index++) {
-      cache.set(`${index}`, new Uint8Array(100));
-      cache.get("used");
-    }
-    const held = Array.from({ length: 1000 }, (_, index) => index).filter((index) => cache.get(`${index}`));
-    expect(held.length).toBeGreaterThan(0);
-    expect(held.length).toBeLessThan(20_000 / 100);
-    expect(held.every((index) => index > 800)).toBe(true);
-    expect(latin1(cache.get("used") ?? new Uint8Array(0))).toBe("x");
-  });
-
-  test("shrinks when its limit falls", () => {
-    let bytesMax = 1_000_000;
-    const cache = new ValueCache(() => bytesMax);
-    for (let index = 0; index < 1000; index++) cache.set(`${index}`, new Uint8Array(100));
-    expect(cache.get("0")).toBeDefined();
-    bytesMax = 2_000;
-    for (let index = 0; index < 10; index++) cache.set(`new ${index}`, new Uint8Array(100));
-    expect([cache.get("0"), cache.get("999")]).toEqual([undefined, undefined]);
-  });
-
-  test("does not copy a large value again when reads alternate between the generations", () => {
-    const cache = new ValueCache(() => 30_000);
-    for (const key of ["a", "b"]) cache.set(key, new Uint8Array(10_000));
-    const first = cache.get("a");
-    expect(cache.get("b")).toHaveLength(10_000);
-    expect(cache.get("a")).toBe(first);
-  });
-
-  test("does not cache an oversized value, and drops the value that it replaces", () => {
-    const cache = new ValueCache(() => 2_000);
-    cache.set("a", bytesOf("small"));
-    cache.set("a", new Uint8Array(1_500));
-    expect(cache.get("a")).toBeUndefined();
-  });
-
-  test("updates a key on refresh only if it is already cached", () => {
-    const cache = new ValueCache(() => 20_000);
-    cache.refresh("a", bytesOf("new"));
-    expect(cache.get("a")).toBeUndefined();
-    cache.set("a", bytesOf("old"));
-    cache.refresh("a", bytesOf("new"));
-    expect(latin1(cache.get("a") ?? new Uint8Array(0))).toBe("new");
-  });
-});
-
 test("byte arrays copied into the arena allocator do not overlap, whatever their sizes", () => {
   const arena = new Arena();
   const copies = Array.from({ length: 300 }, (_, index) => arena.copy(new Uint8Array((index * 37) % 5000).fill(index)));
@@ -141,4 +91,18 @@ test("a large range read does not evict other values from the cache", () => {
   expect([diskReads(["khot"]), diskReads(keys), diskReads(["khot"])]).toEqual([1, 1_000, 0]);
   const few = keys.slice(-10);
   expect([diskReads(few), diskReads(few), diskReads(few), diskReads(few)]).toEqual([10, 6, 2, 0]);
+});
+
+test("a range that exceeds the room for the newest values leaves those that are cached", () => {
+  const { disk, state, read } = setUp(64 * 1024);
+  state.hasStore = true;
+  const keys = Array.from({ length: 2_000 }, (_, at) => `k${at}`);
+  for (const key of keys) disk.set(key, bytesOf(key.padEnd(100)));
+  const diskReads = (): number => {
+    disk.reads = 0;
+    state.reading(() => keys.map(read));
+    return disk.reads;
+  };
+  expect(diskReads()).toBe(2_000);
+  expect(diskReads()).toBeLessThan(1_700);
 });
