@@ -5,8 +5,7 @@
 import { utimes } from "node:fs/promises";
 import { syncPath } from "../../platform/sync.ts";
 import type { Alarm } from "../../protocol/status.ts";
-import type { StoreName } from "../../storage/base/byte-store.ts";
-import type { DiskObserver, DiskOperation } from "../../storage/base/watched-store.ts";
+import type { DiskObserver, DiskOperation, StoreName } from "../../storage/base/byte-store.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 const TICK_MS = 1_000;

@@ -10,16 +10,23 @@ import { serverCrypto } from "./sodium.ts";
 
 /**
  * Calls `then` once, never synchronously, with one result for each check. Malformed keys and signatures are invalid.
+ * A few `urgent` checks run before any other input. Only a caller that cannot be made to ask in a loop may say so.
  */
-export type Verifier = (checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void) => void;
+export type Verifier = (
+  checks: readonly SignatureCheck[],
+  then: (valid: readonly boolean[]) => void,
+  urgent?: boolean,
+) => void;
 
 /** Up to this many signature checks run on the event loop, because handing them to a thread would cost more. */
 const HERE_MAX = 4;
 
-export const threadPoolVerifier: Verifier = (checks, then) => {
+export const threadPoolVerifier: Verifier = (checks, then, urgent = false) => {
   if (checks.length <= HERE_MAX) {
     // Deferred, so that the disk writes the caller's journal records while the checks run.
-    setImmediate(() => then(checks.map((check) => isVerified(serverCrypto, check))));
+    const run = (): void => then(checks.map((check) => isVerified(serverCrypto, check)));
+    if (urgent) process.nextTick(run);
+    else setImmediate(run);
     return;
   }
   const valid = new Array<boolean>(checks.length).fill(false);

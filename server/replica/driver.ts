@@ -4,7 +4,8 @@
  *
  * In each pass of the event loop the core gets the time and may propose. Then messages are flushed, one decided batch
  * is executed and answered, and messages are flushed again. So the next proposal leaves before the last decided batch
- * executes.
+ * executes. If no other request waits, there is no such proposal: the batch is then executed at once, and the pass
+ * follows without a turn of the event loop.
  *
  * Each part gets only the members and callbacks that its own interface names.
  */
@@ -91,6 +92,7 @@ export class Driver {
   #links: TimedLinks | null = null;
   #gateway: Gateway | null = null;
   #passDue = false;
+  #passing = false;
   /** True if the core has the current time and a pass is already scheduled. */
   #timeKnown = false;
   /** The number of steps whose effects are being performed. */
@@ -282,7 +284,7 @@ export class Driver {
   }
 
   /**
-   * Feeds an input to the core, deferring execution to the next pass. During a voting round, only flushes messages
+   * Feeds an input to the core, deferring execution to the next pass unless the batch is a lone one. During a voting round, only flushes messages
    * instead of scheduling a pass.
    */
   input(input: Input): void {
@@ -298,11 +300,26 @@ export class Driver {
       const timed = !this.#timeKnown && this.#giveTime("time");
       // A vote or a partial message that caused no effect leaves nothing to send or execute.
       if (this.#step(input) || timed || !(isVote(input) || input.type === "progress")) {
-        if (advancesRound(input) && this.core.voting && !this.#execution.due) this.#links?.flush();
+        if (!advancesRound(input)) this.schedule();
+        else if (this.#isLoneBatchDue) this.#finishLoneBatch();
+        else if (this.core.voting && !this.#execution.due) this.#links?.flush();
         else this.schedule();
       }
       this.#timeKnown = this.#passDue;
     });
+  }
+
+  get #isLoneBatchDue(): boolean {
+    const isIdle = !this.#passDue && !this.#passing && this.#performing === 0 && this.core.queue.pending === 0;
+    return isIdle && this.#execution.backlog === 1 && this.#execution.due;
+  }
+
+  #finishLoneBatch(): void {
+    // Absorbs the requests for a pass that execution makes.
+    this.#passDue = true;
+    this.#links?.flush();
+    this.#execute();
+    this.#runPass();
   }
 
   /** Runs `work` unless halted. An exception, from a bug or from damaged data, halts the replica. */
@@ -326,6 +343,7 @@ export class Driver {
   readonly #runPass = (): void => {
     this.#passDue = false;
     this.#timeKnown = false;
+    this.#passing = true;
     this.guard(() => {
       this.#giveTime("tick");
       this.#links?.flush();
@@ -340,6 +358,7 @@ export class Driver {
       this.leaderHint.announceIfChanged(this.#gateway);
       this.#execution.write();
     });
+    this.#passing = false;
     // Only one batch is executed at a time, so that votes and requests are handled in between.
     if (this.#execution.due) this.schedule();
   };
@@ -402,6 +421,8 @@ export class Driver {
     this.steps.executed(instance);
     this.#replies.note(replies, this.#gateway);
     this.#reply(executed);
+    // The leader waits for the MACs, so they leave before the bookkeeping.
+    this.#links?.flush();
     // A checkpoint writes the state. That needs disk space, and must not happen before the state's view link is stored.
     if (!this.#execution.aheadOfLinks && !this.space.diskFull) this.archive.executed(instance, { replies, raised });
     this.reads.executed(requests, this.core.queue.accounts.of);

@@ -188,10 +188,12 @@ export class Effects {
 
   #verify(effect: EffectOf<"verify">): void {
     const since = this.#parts.clock.nowUs();
-    this.#parts.verifier(effect.checks, (valid) => {
+    const verified = (valid: readonly boolean[]): void => {
       this.#observe("verify", since);
       this.#to.input({ type: "verified", ticket: effect.ticket, valid });
-    });
+    };
+    // The core verifies each signature of a message once, so urgent checks end with the messages that have arrived.
+    this.#parts.verifier(effect.checks, verified, true);
   }
 
   #observe(phase: "journal" | "verify", sinceUs: number): void {

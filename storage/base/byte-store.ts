@@ -93,6 +93,16 @@ export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
   read(range: KeyRange, limits: ReadLimits): Promise<readonly Entry[]>;
 }
 
+export type DiskOperation = "write" | "read" | "checkpoint" | "compaction" | "stat" | "sync";
+
+/** Learns of running store operations, so that hangs are detected (server/health/disk-latency.ts). */
+export interface DiskObserver {
+  /** Settles like `running`. */
+  during<T>(operation: DiskOperation, store: StoreName | null, running: Promise<T>): Promise<T>;
+  /** Observes a read that blocks the event loop. */
+  blocking<T>(store: StoreName, read: () => T): T;
+}
+
 /** A range that covers all keys, because no key begins with 0xff. */
 export const WHOLE_STORE: KeyRange = { from: Buffer.from([0]), to: Buffer.from([0xff]) };
 

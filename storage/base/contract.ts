@@ -7,8 +7,8 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { HistoryPoint, Position } from "../../protocol/base/position.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
+import type { DiskObserver } from "./byte-store.ts";
 import type { KeptHistory } from "./kept-history.ts";
-import type { DiskObserver } from "./watched-store.ts";
 import type { WrittenRanges } from "./written-ranges.ts";
 
 /**

@@ -11,6 +11,7 @@ import { syncPath, writeSynced } from "../../platform/sync.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { DiskObserver } from "../base/byte-store.ts";
 import { type ByteStore, damaged, type StoreName } from "../base/byte-store.ts";
 import type { OpenStorage } from "../base/contract.ts";
 import { exists, isMissing, nullOn, sizeBytes, textOf } from "../base/files.ts";
@@ -21,7 +22,6 @@ import {
   parseKeptHistory,
   surplusAside,
 } from "../base/kept-history.ts";
-import { type DiskObserver, watchedStore } from "../base/watched-store.ts";
 import { damageIn } from "../leveldb/damaged-files.ts";
 import { lockedError, systemError } from "../leveldb/errors.ts";
 import { isLockedElsewhere, lockHere } from "../leveldb/lock-probe.ts";
@@ -159,7 +159,7 @@ class DataDirectory implements Directory {
       if (misplaced && misplaced.length > 0) await opened.write(misplaced);
       if (misplaced) await this.#try("written", () => noteOrder(path));
       const store = await SplitStore.open(place, path, opened, { fileBytes: FILE_BYTES * this.#scale });
-      return new QuietStore(this.#observer ? watchedStore(place, store, this.#observer) : store);
+      return new QuietStore(store, place, this.#observer);
     } catch (error) {
       await opened.close();
       throw error;

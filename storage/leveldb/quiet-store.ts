@@ -1,34 +1,53 @@
 /**
  * Serializes range reads and writes, so that no LevelDB iterator is open during a write (decision 050). Single keys can
- * be read at any time.
+ * be read at any time. Every operation is reported while it runs.
  */
-import type { BareStore, ByteSnapshot, ByteStore, Change, Entry, KeyRange } from "../base/byte-store.ts";
+import type {
+  BareStore,
+  ByteSnapshot,
+  ByteStore,
+  Change,
+  DiskObserver,
+  DiskOperation,
+  Entry,
+  KeyRange,
+  StoreName,
+} from "../base/byte-store.ts";
 
 /** A long range is read in pieces, so that writes can run between them. */
 const PIECE = { entries: 4_096, bytes: 1024 * 1024 } as const;
 const ZERO = Buffer.from([0]);
 const EVERYTHING: KeyRange = { from: ZERO, to: Buffer.from([0xff, 0xff]) };
 
+const UNOBSERVED: DiskObserver = {
+  during: (_operation, _store, running) => running,
+  blocking: (_store, read) => read(),
+};
+
 export class QuietStore implements ByteStore {
   readonly #store: BareStore;
+  readonly #name: StoreName;
+  readonly #observer: DiskObserver;
   /** Settles when the last requested read or write ends. Null if idle. */
   #last: Promise<void> | null = null;
   #rewriting: Promise<unknown> | null = null;
   #closed = false;
 
-  constructor(store: BareStore) {
+  constructor(store: BareStore, name: StoreName, observer = UNOBSERVED) {
     this.#store = store;
+    this.#name = name;
+    this.#observer = observer;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.#store.get(key);
+    return this.#observer.blocking(this.#name, () => this.#store.get(key));
   }
 
   async *chunks({ from, to, entriesMax }: KeyRange & { entriesMax: number }): AsyncIterable<readonly Entry[]> {
     let left = entriesMax;
     const read = (start: Uint8Array): Promise<readonly Entry[]> => {
       const limits = { ...PIECE, entries: Math.min(PIECE.entries, left) };
-      const piece = this.#enqueue(() => this.#store.read({ from: start, to }, limits));
+      const piece = this.#enqueue("read", () => this.#store.read({ from: start, to }, limits));
       // Avoids an unhandled rejection if the reader stops early.
       piece.catch(() => undefined);
       return piece;
@@ -46,12 +65,26 @@ export class QuietStore implements ByteStore {
     }
   }
 
-  snapshot(): Promise<ByteSnapshot> {
-    return this.#enqueue(() => this.#store.snapshot());
+  async snapshot(): Promise<ByteSnapshot> {
+    const snapshot = await this.#enqueue("checkpoint", () => this.#store.snapshot());
+    return { chunks: (range) => this.#observed(snapshot.chunks(range)), close: () => snapshot.close() };
+  }
+
+  async *#observed(all: AsyncIterable<readonly Entry[]>): AsyncIterable<readonly Entry[]> {
+    const chunks = all[Symbol.asyncIterator]();
+    try {
+      for (;;) {
+        const next = await this.#during("checkpoint", chunks.next());
+        if (next.done) return;
+        yield next.value;
+      }
+    } finally {
+      await chunks.return?.();
+    }
   }
 
   write(changes: Iterable<Change>): Promise<void> {
-    return this.#enqueue(() => this.#store.write(changes));
+    return this.#enqueue("write", () => this.#store.write(changes));
   }
 
   compact(range: KeyRange, liveBytes?: number): Promise<boolean> {
@@ -60,7 +93,7 @@ export class QuietStore implements ByteStore {
 
   async shrink({ thorough = false, liveBytes = Number.POSITIVE_INFINITY } = {}): Promise<boolean> {
     while (!this.#closed) {
-      const rewriting = this.#enqueue(() => this.#store.rewriteSparse(thorough));
+      const rewriting = this.#enqueue("compaction", () => this.#store.rewriteSparse(thorough));
       this.#rewriting = rewriting;
       const outcome = await rewriting;
       if (outcome === "rewritten" || this.#closed) continue;
@@ -70,15 +103,15 @@ export class QuietStore implements ByteStore {
   }
 
   sizeBytes(): Promise<number> {
-    return this.#store.sizeBytes();
+    return this.#during("stat", this.#store.sizeBytes());
   }
 
   present(): Promise<boolean> {
-    return this.#store.present();
+    return this.#during("stat", this.#store.present());
   }
 
   rescueWrites(): Promise<boolean> {
-    return this.#store.rescueWrites();
+    return this.#during("stat", this.#store.rescueWrites());
   }
 
   async close(): Promise<void> {
@@ -87,17 +120,18 @@ export class QuietStore implements ByteStore {
     return this.#store.close();
   }
 
-  #enqueue<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#last ? this.#last.then(work) : work();
-    const ended: Promise<void> = done.then(
-      () => this.#over(ended),
-      () => this.#over(ended),
-    );
-    this.#last = ended;
-    return done;
+  #during<T>(operation: DiskOperation, running: Promise<T>): Promise<T> {
+    return this.#observer.during(operation, this.#name, running);
   }
 
-  #over(task: Promise<void>): void {
-    if (this.#last === task) this.#last = null;
+  #enqueue<T>(operation: DiskOperation, start: () => Promise<T>): Promise<T> {
+    const work = (): Promise<T> => this.#during(operation, start());
+    const done = this.#last ? this.#last.then(work) : work();
+    const end = (): void => {
+      if (this.#last === ended) this.#last = null;
+    };
+    const ended: Promise<void> = done.then(end, end);
+    this.#last = ended;
+    return done;
   }
 }

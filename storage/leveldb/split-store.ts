@@ -151,15 +151,18 @@ export class SplitStore implements BareStore {
     return { chunks: (range) => this.#chunksOf(tables, reader, withoutPointers(range)), close };
   }
 
-  async write(changes: Iterable<Change>): Promise<void> {
+  write(changes: Iterable<Change>): Promise<void> {
+    const isPlain = this.#written && Array.isArray(changes) && changes.every((change) => this.#isPlain(change));
+    return isPlain ? this.#level.write(changes) : this.#writeWithFiles(changes);
+  }
+
+  async #writeWithFiles(changes: Iterable<Change>): Promise<void> {
     if (!this.#written) {
       // Delete files orphaned by a crash or a full disk, because this write may need the space.
       this.#written = true;
       this.#removeUnused();
       await this.#files.removed();
     }
-    // An array with one change takes a faster path.
-    if (Array.isArray(changes) && changes.every((change) => this.#isPlain(change))) return this.#level.write(changes);
     const large: FileChanges = new Map();
     await this.#commit(this.#split(changes, large), large);
     for (let file = this.#wasteful(); file !== null && (await this.#files.hasSpace()); file = this.#wasteful()) {

@@ -358,7 +358,10 @@ export class SimulatedDisk {
         });
         const tables = this.#tablesOf(store, medium);
         try {
-          return new QuietStore(await SplitStore.open(store, STORE_PATH, tables, { fileBytes: FILE_BYTES, system }));
+          return new QuietStore(
+            await SplitStore.open(store, STORE_PATH, tables, { fileBytes: FILE_BYTES, system }),
+            store,
+          );
         } catch (error) {
           await tables.close();
           throw error;

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { DiskLatency } from "../../../server/health/disk-latency.ts";
 import { type BareStore, type ByteSnapshot, WHOLE_STORE } from "../../../storage/base/byte-store.ts";
-import { watchedStore } from "../../../storage/base/watched-store.ts";
+import { QuietStore } from "../../../storage/leveldb/quiet-store.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -14,13 +14,13 @@ function watched(probe = async (): Promise<void> => undefined) {
   return { logger, disk: new DiskLatency({ dataDir: "/data", logger, probe }) };
 }
 
-const firstChunk = async (store: BareStore) =>
+const firstChunk = async (store: QuietStore) =>
   (await store.snapshot()).chunks(WHOLE_STORE)[Symbol.asyncIterator]().next();
 
-test.each<["journal" | "state", string, number, (store: BareStore) => Promise<unknown>]>([
+test.each<["journal" | "state", string, number, (store: QuietStore) => Promise<unknown>]>([
   ["journal", "write", 10, (store) => store.write([])],
   ["state", "write", 30, (store) => store.write([])],
-  ["state", "read", 30, (store) => store.read(WHOLE_STORE, { entries: 1, bytes: 1 })],
+  ["state", "read", 30, (store) => Array.fromAsync(store.chunks({ ...WHOLE_STORE, entriesMax: 1 }))],
   ["state", "checkpoint", 30, firstChunk],
   ["state", "stat", 30, (store) => store.present()],
 ])(
@@ -30,7 +30,13 @@ test.each<["journal" | "state", string, number, (store: BareStore) => Promise<un
     const hang = taking(60_000);
     const chunks = () => ({ [Symbol.asyncIterator]: () => ({ next: () => hang().then(() => ({ done: true })) }) });
     const snapshot = async () => ({ chunks }) as unknown as ByteSnapshot;
-    void use(watchedStore(name, { write: hang, read: hang, present: hang, snapshot } as unknown as BareStore, disk));
+    void use(
+      new QuietStore(
+        { write: hang, read: () => hang().then(() => []), present: hang, snapshot } as unknown as BareStore,
+        name,
+        disk,
+      ),
+    );
     await vi.advanceTimersByTimeAsync(seconds * 1_000);
     expect(disk.alarm).toBeNull();
     await vi.advanceTimersByTimeAsync(5_000);

@@ -89,7 +89,7 @@ function withSnapshot(level: ClassicLevel<Buffer, Buffer>, stored = plain): Step
 }
 
 function quiet(level: LevelStore): ByteStore {
-  return new QuietStore(Object.assign(level, { rewriteSparse: async () => "none" as const }));
+  return new QuietStore(Object.assign(level, { rewriteSparse: async () => "none" as const }), "state");
 }
 
 async function openStore(): Promise<ByteStore> {

@@ -59,7 +59,7 @@ afterEach(async () => {
 async function openAt(directory: string): Promise<ByteStore> {
   const level = await LevelStore.open("state", directory, 4 * 1024 * 1024);
   try {
-    return new QuietStore(await SplitStore.open("state", directory, level, { fileBytes: FILE_BYTES }));
+    return new QuietStore(await SplitStore.open("state", directory, level, { fileBytes: FILE_BYTES }), "state");
   } catch (error) {
     await level.close();
     throw error;
