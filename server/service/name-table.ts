@@ -20,76 +20,77 @@ export function hashOfName(name: string): number {
   return Math.imul(hash ^ (hash >>> 15), 0x2c1b_3c6d) | 1;
 }
 
+/** A cell is a hash and a position. It is named by the index of the hash. */
+const CELL_WORDS = 2;
+const BUCKET_WORDS = BUCKET_CELLS * CELL_WORDS;
+
 export class NameTable {
-  #hashes = new Int32Array(CELLS_MIN);
-  #positions = new Int32Array(CELLS_MIN);
+  #words = new Int32Array(CELLS_MIN * CELL_WORDS);
   /** A bucket is chosen by the highest bits of a hash. */
   #shift = Math.clz32(CELLS_MIN / BUCKET_CELLS) + 1;
   #size = 0;
 
   get bytes(): number {
-    return this.#hashes.byteLength + this.#positions.byteLength;
+    return this.#words.byteLength;
   }
 
   /** The first cell with this hash, or the next one after `after`. It is valid until the table changes. */
   find(hash: number, after = NO_CELL): number {
     const first = this.#bucketOf(hash);
-    const hashes = this.#hashes;
-    for (let cell = Math.max(first, after + 1); cell < first + BUCKET_CELLS; cell++)
-      if (hashes[cell] === hash) return cell;
-    return NO_CELL;
+    return this.#search(hash, after === NO_CELL ? first : after + CELL_WORDS, first + BUCKET_WORDS);
   }
 
   positionAt(cell: number): number {
-    return this.#positions[cell] as number;
+    return this.#words[cell + 1] as number;
   }
 
   /** False if the name is declined. */
   add(hash: number, position: number): boolean {
-    const cells = this.#hashes.length;
+    const cells = this.#words.length / CELL_WORDS;
     if (this.#size >= cells * LOAD_MAX) this.#resize(2 * cells);
     return this.#enter(hash, position);
   }
 
   remove(cell: number): void {
-    this.#hashes[cell] = 0;
+    this.#words[cell] = 0;
     this.#size--;
   }
 
   /** Frees memory after many removals. Reports the positions of the names that no longer fit. */
   shrink(declined: (position: number) => void): void {
-    const cells = this.#hashes.length;
+    const cells = this.#words.length / CELL_WORDS;
     if (cells > CELLS_MIN && this.#size < cells * LOAD_MIN) this.#resize(cells / 2, declined);
   }
 
   #bucketOf(hash: number): number {
-    return (hash >>> this.#shift) * BUCKET_CELLS;
+    return (hash >>> this.#shift) * BUCKET_WORDS;
+  }
+
+  #search(hash: number, from: number, to: number): number {
+    const words = this.#words;
+    for (let cell = from; cell < to; cell += CELL_WORDS) if (words[cell] === hash) return cell;
+    return NO_CELL;
   }
 
   #enter(hash: number, position: number): boolean {
     const first = this.#bucketOf(hash);
-    const hashes = this.#hashes;
-    for (let cell = first; cell < first + BUCKET_CELLS; cell++) {
-      if (hashes[cell] !== 0) continue;
-      hashes[cell] = hash;
-      this.#positions[cell] = position;
-      this.#size++;
-      return true;
-    }
-    return false;
+    const cell = this.#search(0, first, first + BUCKET_WORDS);
+    if (cell === NO_CELL) return false;
+    this.#words[cell] = hash;
+    this.#words[cell + 1] = position;
+    this.#size++;
+    return true;
   }
 
   /** Growing splits each bucket, so only shrinking can decline a name. */
   #resize(cells: number, declined?: (position: number) => void): void {
-    const hashes = this.#hashes;
-    const positions = this.#positions;
-    this.#hashes = new Int32Array(cells);
-    this.#positions = new Int32Array(cells);
+    const words = this.#words;
+    this.#words = new Int32Array(cells * CELL_WORDS);
     this.#shift = Math.clz32(cells / BUCKET_CELLS) + 1;
     this.#size = 0;
-    for (let cell = 0; cell < hashes.length; cell++) {
-      const hash = hashes[cell] as number;
-      const position = positions[cell] as number;
+    for (let cell = 0; cell < words.length; cell += CELL_WORDS) {
+      const hash = words[cell] as number;
+      const position = words[cell + 1] as number;
       if (hash !== 0 && !this.#enter(hash, position)) declined?.(position);
     }
   }

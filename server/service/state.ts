@@ -1,6 +1,6 @@
 /**
  * The replicated state as execution sees it (protocol section 6). Changes are buffered, and written in *groups* of
- * whole instances. A read looks at the buffer, then at the groups that are not yet synced, then at the cache and the disk.
+ * whole instances. A read looks at the cache, which follows every change, then at the buffer, at the groups that are not yet synced, and at the disk.
  *
  * Keys are latin1 strings whose first character is the name space.
  */
@@ -80,11 +80,11 @@ export class ReplicatedState implements NamedEntries {
   }
 
   get(key: string): Uint8Array | undefined {
-    return this.#charged(this.#read(key, this.#anyEntry));
+    return this.#read(key, this.#anyEntry);
   }
 
   getOlder(key: string): Uint8Array | undefined {
-    return this.#charged(this.#read(key, this.#olderEntry));
+    return this.#read(key, this.#olderEntry);
   }
 
   release(key: string): void {
@@ -98,22 +98,21 @@ export class ReplicatedState implements NamedEntries {
       cache.addNewest(key, value);
   }
 
-  #charged(value: Uint8Array | undefined): Uint8Array | undefined {
+  #read(key: string, cache: MemoTable<string, Uint8Array | undefined>): Uint8Array | undefined {
+    const value = recall(cache, key, this.#load);
     this.accessCost += ENTRY_COST + (value?.length ?? 0) / LOADED_BYTES_PER_COST;
     return value;
   }
 
-  #read(key: string, cache: MemoTable<string, Uint8Array | undefined>): Uint8Array | undefined {
+  readonly #load = (key: string): Uint8Array | undefined => {
     const changed = this.#current.get(key);
     if (changed !== undefined) return changed ?? undefined;
     for (let index = this.#inFlight.length - 1; index >= 0; index--) {
       const flying = this.#inFlight[index]?.get(key);
       if (flying !== undefined) return flying ?? undefined;
     }
-    return recall(cache, key, this.#load);
-  }
-
-  readonly #load = (key: string): Uint8Array | undefined => this.#stored.get(key);
+    return this.#stored.get(key);
+  };
 
   readonly #olderEntry: MemoTable<string, Uint8Array> = {
     get: (key) => this.#cache.get(key),

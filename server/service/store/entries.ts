@@ -76,13 +76,10 @@ export interface Authorship {
   readonly valueBytes: number;
 }
 
-/** A deletion has an empty value. */
-export interface ChangeContent extends ChangeHeader {
-  readonly value: Uint8Array;
-}
-
 /** The content of a version's entry, of either kind. */
-export interface Content extends Omit<ChangeContent, "key"> {
+export interface Content extends Omit<ChangeHeader, "key"> {
+  /** Empty for a deletion. */
+  readonly value: Uint8Array;
   /** The entry. Its stamp, if `isStamped`, ends where the value begins. */
   readonly entry: Uint8Array;
   readonly isStamped: boolean;
@@ -129,17 +126,17 @@ export function isStampedChange(entry: Uint8Array): boolean {
 }
 
 /** The value is a view of `entry`. @throws Malformed */
-export function readChange(entry: Uint8Array, revision: number): ChangeContent & Content {
+export function readChange(entry: Uint8Array, revision: number): Content {
   const reader = new Reader(entry);
-  const { key, createRevision, version, lease } = readHeader(reader, revision);
+  const { createRevision, version, lease } = readHeader(reader, revision, false);
   const value = reader.raw(reader.left);
-  return { key, createRevision, version, lease, value, entry, isStamped: isStampedChange(entry) };
+  return { createRevision, version, lease, value, entry, isStamped: isStampedChange(entry) };
 }
 
 /** Reads only the fields that startup needs. @throws Malformed */
 export function readChangeHeader(entry: Uint8Array, revision: number): ChangeHeader & Authorship {
   const reader = new Reader(entry);
-  const { key, createRevision, version, lease } = readHeader(reader, revision);
+  const { key, createRevision, version, lease } = readHeader(reader, revision, true);
   const valueBytes = reader.left;
   const writer = writerIn(entry, isStampedChange(entry), valueBytes);
   return { key, createRevision, version, lease, valueBytes, writer };
@@ -158,13 +155,14 @@ function writerIn(entry: Uint8Array, isStamped: boolean, valueBytes: number): Di
   return isStamped ? recentWriter.read(entry, entry.length - valueBytes - STORE_WRITER.length) : STORE_WRITER;
 }
 
-function readHeader(reader: Reader, revision: number): ChangeHeader {
+function readHeader(reader: Reader, revision: number, needsKey: boolean): ChangeHeader {
   const first = reader.u8();
   const flags = first & ~STAMPED;
   const stampBytes = first === flags ? 0 : STAMP_BYTES;
   const keyBytes = readNumber(reader);
   if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) throw new Malformed("STORED_CHANGE");
-  const key = reader.rawLatin1(keyBytes);
+  const key = needsKey ? reader.rawLatin1(keyBytes) : "";
+  if (!needsKey) reader.skip(keyBytes);
   if (flags === DELETED) {
     reader.skip(stampBytes);
     reader.end();
