@@ -284,8 +284,8 @@ export class Driver {
   }
 
   /**
-   * Feeds an input to the core, deferring execution to the next pass unless the batch is a lone one. During a voting round, only flushes messages
-   * instead of scheduling a pass.
+   * Feeds an input to the core, deferring execution to the next pass unless the batch is a lone one. During a voting
+   * round, only flushes messages instead of scheduling a pass.
    */
   input(input: Input): void {
     if (this.#shutdown.closing) return;

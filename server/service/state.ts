@@ -1,6 +1,7 @@
 /**
  * The replicated state as execution sees it (protocol section 6). Changes are buffered, and written in *groups* of
- * whole instances. A read looks at the cache, which follows every change, then at the buffer, at the groups that are not yet synced, and at the disk.
+ * whole instances. A read looks at the cache, which follows every change, then at the buffer, at the groups that are
+ * not yet synced, and at the disk.
  *
  * Keys are latin1 strings whose first character is the name space.
  */
@@ -131,7 +132,9 @@ export class ReplicatedState implements NamedEntries {
     return this.hasStore && key.length + length <= SMALL_ENTRY_BYTES_MAX && VERSION_CODES.includes(key.charCodeAt(0));
   }
 
-  /** Runs one read command. Only its first few disk reads may displace cached entries, so a large range leaves hot ones. */
+  /**
+   * Runs one read command. Only its first few disk reads may displace cached entries, so a large range leaves hot ones.
+   */
   reading<T>(read: () => T): T {
     this.#cachedLeft = CACHED_PER_READ_MAX;
     try {

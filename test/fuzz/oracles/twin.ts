@@ -1,7 +1,8 @@
 /**
  * The twin oracle: a result depends only on the stored state and the batch. A plain replica only executes. Its *twin*
  * gets the same batches, but also screens requests, answers reads, writes at other times, and restarts. They must give
- * the same replies, charges and deferrals, and store the same entries, and neither may throw. Every hit of a memo is verified.
+ * the same replies, charges and deferrals, and store the same entries, and neither may throw. Every hit of a memo is
+ * verified.
  */
 import { deepStrictEqual } from "node:assert";
 import { bytesOf, EMPTY, hex } from "../../../protocol/base/bytes.ts";
