@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { run } from "../../support/programs.ts";
-import { copiesOf, type Input, type Interface, together } from "./tasks.ts";
+import { copiesOf, entryOf, type Input, type Interface, swappingTasks, together } from "./tasks.ts";
 
 const WAIT_MS = 120_000;
 
@@ -15,7 +15,8 @@ function programOf(file: string, before: readonly string[]) {
 }
 
 const linesOf = (text: string): number => text.split("\n").length - 1;
-const putsOf = ({ group }: Input): string => group.map(([key, value]) => `put ${key} "${value}"\n`).join("");
+const putsOf = ({ group }: Pick<Input, "group">): string =>
+  group.map(([key, value]) => `put ${key} "${value}"\n`).join("");
 
 export function openKv(program: string, cluster: string): Interface {
   const kv = programOf(process.execPath, [program, "--cluster", cluster, "--timeout", "1m"]);
@@ -30,6 +31,13 @@ export function openKv(program: string, cluster: string): Interface {
       watch: ({ prefix, pairs, revision }) =>
         kv(["watch", "--prefix", prefix, "--from-revision", String(revision), "--count", String(pairs.length)]),
       lock: ({ contenders }) => together(contenders, () => kv(["lock", "lock", "--", "true"])),
+      increment: ({ contenders }) => together(contenders, () => kv(["increment", "counter"])),
+      append: (input) => together(input.contenders, () => kv(["append", "log/", "--file", "-"], entryOf(input))),
+      release: (input) =>
+        together(input.contenders, () => {
+          const value = `"${entryOf(input)}"`;
+          return kv(["txn"], `increment elm\nput elm/${crypto.randomUUID()} ${value}\nappend releases/ ${value}\n`);
+        }),
       import: (input) => kv(["import", "-"], copiesOf(input).map(record).join("")),
       export: async ({ prefix, pairs }) => assert(linesOf(await kv(["export", "--prefix", prefix])) >= pairs.length),
     },
@@ -64,6 +72,16 @@ export function openEtcdctl(program: string, url: string): Interface {
       lock: ({ contenders }) => together(contenders, () => etcdctl(["lock", "lock", "true"])),
       export: async ({ prefix, pairs }) =>
         assert((await etcdctl(["get", "--prefix", prefix, "-w", "json"])).includes(`"count":${pairs.length}`)),
+      ...swappingTasks({
+        async read(key) {
+          const [found] = JSON.parse(await etcdctl(["get", key, "-w", "json"])).kvs ?? [];
+          return { value: Number(atob(found?.value ?? "")), modRevision: found?.mod_revision ?? 0 };
+        },
+        swap: async (key, modRevision, group) =>
+          (await etcdctl(["txn"], `mod("${key}") = "${modRevision}"\n\n${putsOf({ group })}\n\n`)).startsWith(
+            "SUCCESS",
+          ),
+      }),
     },
   };
 }

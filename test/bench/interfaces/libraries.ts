@@ -5,7 +5,7 @@ import { pathToFileURL } from "node:url";
 import type * as Sdk from "../../../client/index.ts";
 import { prefixEnd } from "../../../protocol/base/bytes.ts";
 import { listPages, openClient } from "../scale/etcd-system.ts";
-import { copiesOf, type Interface, type Pair, putInGroups, together } from "./tasks.ts";
+import { copiesOf, entryOf, type Interface, type Pair, putInGroups, swappingTasks, together } from "./tasks.ts";
 
 export async function openSdk(dist: string, cluster: string): Promise<Interface> {
   const { connect, op, compare } = (await import(pathToFileURL(join(dist, "client/index.js")).href)) as typeof Sdk;
@@ -30,6 +30,16 @@ export async function openSdk(dist: string, cluster: string): Promise<Interface>
         for await (const _ of kv.watch({ prefix, fromRevision: revision })) if (++found === pairs.length) break;
       },
       lock: ({ contenders }) => together(contenders, async () => (await kv.lock("lock")).release()),
+      increment: ({ contenders }) => together(contenders, () => kv.increment("counter")),
+      append: (input) => together(input.contenders, () => kv.append("log/", entryOf(input))),
+      release: (input) =>
+        together(input.contenders, () => {
+          const stored = op.put(`elm/${crypto.randomUUID()}`, entryOf(input));
+          return kv
+            .txn()
+            .do(op.increment("elm"), stored, op.append("releases/", entryOf(input)))
+            .commit();
+        }),
       import: (input) =>
         putInGroups(copiesOf(input), (group) =>
           kv
@@ -74,6 +84,16 @@ export function openEtcd3(url: string): Interface {
           await campaign.resign();
         }),
       import: (input) => putInGroups(copiesOf(input), (group) => client.kv.txn({ success: puts(group) })),
+      ...swappingTasks({
+        async read(key) {
+          const [found] = (await client.get(key).exec()).kvs;
+          return { value: Number(found?.value.toString() ?? 0), modRevision: Number(found?.mod_revision ?? 0) };
+        },
+        async swap(key, mod_revision, pairs) {
+          const compare = [{ key: Buffer.from(key), target: "Mod", result: "Equal", mod_revision } as const];
+          return (await client.kv.txn({ compare, success: puts(pairs) })).succeeded;
+        },
+      }),
     },
   };
 }

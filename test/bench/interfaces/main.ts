@@ -1,5 +1,5 @@
 /**
- * Ten tasks with small and large inputs, through each interface of four replicas, beside three etcd members. A cell has
+ * Thirteen tasks with small and large inputs, through each interface of four replicas, beside three etcd members. A cell has
  * the median milliseconds of Quorate and of etcd, and their ratio.
  *
  *   npm run bench -- interfaces --etcd FILE
@@ -8,13 +8,17 @@
  *   KV       kv, beside etcdctl on etcd; each call is a new process
  *   KV ETCD  etcd3 on kv etcd, beside etcd3 on etcd. An export uses etcdctl on both
  *
+ * A release is one transaction that counts it, stores it and logs it. For that, an increment and an append, etcd and
+ * `kv etcd` need a loop of compare-and-swaps.
+ *
  * etcdctl has no import, so kv's is compared with etcd3's. A library exports by listing. Restore and restart need no
  * interface; they are the rows of `scale`. tasks.ts has the sizes.
  *
  *   --etcd FILE       its folder must have etcdctl and etcdutl
  *   --against FOLDER  compares with this built checkout instead of etcd
  *   --rounds 3        in each, the systems take turns. A task repeats for --seconds 0.5, after as long a warm-up
- *   --tasks A,B       of get, put, transaction, list, watch, lock, import, export, restore, restart
+ *   --tasks A,B       of get, put, transaction, list, watch, lock, export, increment, append, release, import, restore,
+ *                     restart
  *   --sizes A,B       of small, large
  */
 import { mkdtempSync, rmSync } from "node:fs";
@@ -36,13 +40,20 @@ import { MARK, type Place, type System, WAIT_MS_MAX, waitFor } from "../scale/sy
 import { drawValue } from "../scale/writes.ts";
 import { openEtcdctl, openKv } from "./commands.ts";
 import { openEtcd3, openSdk } from "./libraries.ts";
-import { drawPairs, type Input, type Interface, putInGroups, SIZES, type Size, type Tasks } from "./tasks.ts";
+import {
+  CLIENT_TASKS,
+  drawPairs,
+  type Input,
+  type Interface,
+  putInGroups,
+  SIZES,
+  type Size,
+  type Tasks,
+} from "./tasks.ts";
 
 const MINUTES_MAX = 60;
 const DIST = fileURLToPath(new URL("../../../dist", import.meta.url));
 const COLUMNS = ["SDK", "KV", "KV ETCD"];
-/** In this order, only `import` changes the number of keys before a restore. */
-const CLIENT_TASKS = ["get", "put", "transaction", "list", "watch", "lock", "export", "import"] as const;
 const SERVER_TASKS = ["restore", "restart"] as const;
 const options = numbersFrom({ rounds: 3, seconds: 0.5, port: 21_000 }, ["etcd", "against", "tasks", "sizes"]);
 

@@ -16,13 +16,14 @@ export interface Input {
   readonly contenders: number;
 }
 
+/** In this order, the tasks that add keys come last before a restore. */
+export const CLIENT_TASKS = [
+  ...(["get", "put", "transaction", "list", "watch", "lock", "export"] as const),
+  ...(["increment", "append", "release", "import"] as const),
+];
+
 /** Each task checks its result. An interface lacks the tasks for which it has no call of its own. */
-export type Tasks = Partial<
-  Record<
-    "get" | "put" | "transaction" | "list" | "watch" | "lock" | "import" | "export",
-    (input: Input) => Promise<unknown>
-  >
->;
+export type Tasks = Partial<Record<(typeof CLIENT_TASKS)[number], (input: Input) => Promise<unknown>>>;
 
 export interface Interface {
   readonly tasks: Tasks;
@@ -61,3 +62,31 @@ export const copiesOf = ({ pairs }: Input): Pair[] => pairs.map(([key, value]) =
 
 export const together = (count: number, work: () => Promise<unknown>): Promise<unknown> =>
   Promise.all(Array.from({ length: count }, work));
+
+/** The value of a numbered entry, and of a release. */
+export const entryOf = ({ group }: Input): string => group[0]?.[1] ?? "";
+
+/** What a program of etcd needs to count. */
+interface Swapping {
+  read(key: string): Promise<{ readonly value: number; readonly modRevision: number }>;
+  /** Puts the pairs if the key is unchanged. */
+  swap(key: string, modRevision: number, pairs: readonly Pair[]): Promise<boolean>;
+}
+
+/** etcd has no counters or numbered entries, so each contender repeats a compare-and-swap on a counter. */
+export function swappingTasks({ read, swap }: Swapping): Tasks {
+  const count = async (key: string, more: (number: string) => Pair[]): Promise<void> => {
+    for (;;) {
+      const { value, modRevision } = await read(key);
+      const next = String(value + 1);
+      if (await swap(key, modRevision, [[key, next], ...more(next.padStart(10, "0"))])) return;
+    }
+  };
+  const task = (key: string, prefixes: readonly string[]) => (input: Input) =>
+    together(input.contenders, () => count(key, (number) => prefixes.map((each) => [each + number, entryOf(input)])));
+  return {
+    increment: task("swapped/counter", []),
+    append: task("swapped/last", ["swapped/log/"]),
+    release: task("swapped/elm", ["swapped/elm/", "swapped/releases/"]),
+  };
+}
