@@ -215,6 +215,10 @@ export class Driver {
     return this.watches.heldBytes + (this.#parts.heap?.lentTo(this.#gateway?.connections ?? 0) ?? 0);
   }
 
+  get cache(): ReplicaParts["executor"]["cache"] {
+    return this.#parts.executor.cache;
+  }
+
   /** Undefined if the heap is not measured. */
   get heapRoom(): HeapRoom | undefined {
     return this.#parts.heap?.roomFor(this.heldBytes);

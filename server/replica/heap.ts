@@ -92,6 +92,8 @@ export interface Guarded {
   readonly space: { memoryLow: boolean };
   /** The part of the held bytes that watches and connections take. It does not count towards MEMORY_LOW. */
   readonly lentBytes?: number;
+  /** The cache of values. It gives way to keys, so it does not count towards MEMORY_LOW either. */
+  readonly cache?: { readonly bytes: number; trim(): void };
   halt(error: unknown): void;
 }
 
@@ -121,6 +123,8 @@ export class Heap {
   #scaledBytes: number;
   /** The estimate of the live heap from which it follows. */
   #usedBytes = 0;
+  /** The cache of values: now, and at its largest since the last full collection, which frees what it has dropped. */
+  readonly #cached = { bytes: 0, peakBytes: 0 };
 
   /** Without `process`, only the heap is bounded. */
   constructor(figures: HeapFigures = V8, process?: ProcessMemory) {
@@ -131,6 +135,7 @@ export class Heap {
     this.#close = figures.collected(() => {
       this.#live = figures.used();
       this.#heldThen = null;
+      this.#cached.peakBytes = this.#cached.bytes;
       this.#scaleBuffers(this.#live);
       const full = this.#live > this.#fullBytes;
       // Forced collections do not count, because only V8's own ones indicate memory pressure.
@@ -214,7 +219,8 @@ export class Heap {
   }
 
   get #liveBytesMax(): number {
-    return Math.min(this.bytesMax - this.#reserveBytes, this.#process?.heapBytesMax ?? Number.POSITIVE_INFINITY);
+    const inProcess = (this.#process?.heapBytesMax ?? Number.POSITIVE_INFINITY) + this.#cached.peakBytes;
+    return Math.min(this.bytesMax - this.#reserveBytes, inProcess);
   }
 
   /** Accounts for requests, batches or stored entries that were read into memory. */
@@ -261,8 +267,11 @@ export class Heap {
   guard(replica: Guarded, heldBytes: number): void {
     this.#keptWhenGuarded = heldBytes - (replica.lentBytes ?? 0);
     this.#checkProcess();
+    this.#cached.peakBytes = Math.max(this.#cached.peakBytes, replica.cache?.bytes ?? 0);
     const { low, heapBytes } = this.measure(heldBytes, replica.lentBytes);
     this.#scaleBuffers(heapBytes);
+    replica.cache?.trim();
+    this.#cached.bytes = replica.cache?.bytes ?? 0;
     const idleMs = this.#figures.nowMs() - this.#collectedAtMs;
     if (low && idleMs >= Math.max(COLLECTED_MS_MAX, PAUSE_TIMES * this.#collectionMs)) this.#collect();
     const detail = this.#isCramped ? PROCESS_ALARM : HEAP_ALARM;

@@ -23,7 +23,7 @@ import type { ExecutorOptions } from "./executor-options.ts";
 import { ResultRoom } from "./result-room.ts";
 import { type OrderedReply, type Refusal, Screening } from "./screening.ts";
 import type { SpaceReports } from "./space-reports.ts";
-import type { Changes } from "./state.ts";
+import type { Changes, ReplicatedState } from "./state.ts";
 import { StateLoader } from "./state-loader.ts";
 import { StateParts } from "./state-parts.ts";
 import type { ServiceIndex, StoreHistory } from "./store/contract.ts";
@@ -206,6 +206,10 @@ export class Executor {
   query(request: Request): { readonly result: Uint8Array; readonly revision: number } | null {
     const result = this.#parts.commands.query(request, this.rightsOf(request.client), this.#applied.instance);
     return result && { result, revision: this.revision };
+  }
+
+  get cache(): ReplicatedState["cache"] {
+    return this.#parts.state.cache;
   }
 
   /** The cost of the last `query`, even an unanswered one, in `REQUEST_COST` units. */

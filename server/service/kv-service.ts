@@ -49,6 +49,10 @@ import { answered, REQUEST_FULL, Refusal, refused } from "./store/refusal.ts";
 import { countDecodable } from "./store/request-size.ts";
 import { WorkMeter } from "./store/work.ts";
 import type { ChangedBy, RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
+import { ValueCache } from "./value-cache.ts";
+
+/** Default size of the cache of encoded answers to `get`. */
+const ANSWERS_BYTES_MAX = 32 * 1024 * 1024;
 
 const SHORT_MESSAGE_LENGTH = 160;
 
@@ -113,9 +117,11 @@ export class KvService implements Service {
    */
   constructor(state: ServiceState, level?: () => number) {
     this.#levelSource = level ?? null;
+    const answers = new ValueCache({ read: () => state.cacheBytesMax ?? ANSWERS_BYTES_MAX, newest: () => 0 });
     this.#store = new KvStore({
       state,
       level: this.#level,
+      written: (key) => answers.delete(key),
       protectsHistory: () => this.#guard.protectsHistory,
       shortensHistory: () => this.#guard.shortensHistory,
     });
@@ -141,7 +147,7 @@ export class KvService implements Service {
     this.#leases = new Leases(this.#store.named, leased, this.#level, { access: this.#guard, count });
     this.#parts = {
       store: this.#store,
-      plain: new PlainCommands(leased, this.#level),
+      plain: new PlainCommands(leased, answers, this.#level),
       keys: new KeyCommands({
         store: leased,
         history: this.#store,

@@ -6,7 +6,7 @@
  */
 
 const BUCKET_CELLS = 16;
-const CELLS_MIN = 4 * BUCKET_CELLS;
+const CELLS_MIN = 2 * BUCKET_CELLS;
 /** With at most half of the cells in use, fewer than one name in a thousand is declined. */
 const LOAD_MAX = 1 / 2;
 const LOAD_MIN = 1 / 16;

@@ -53,6 +53,7 @@ export class StateLoader {
       if (this.isStray(key)) strays.push(key);
       else this.load(key, value);
     }
+    this.#parts.state.cache.trim();
     return strays;
   }
 

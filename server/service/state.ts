@@ -76,8 +76,8 @@ export class ReplicatedState implements NamedEntries {
     return this.#limit.cacheBytesMax ?? VALUE_CACHE_BYTES_MAX;
   }
 
-  get cachedBytes(): number {
-    return this.#cache.bytes;
+  get cache(): Pick<ValueCache, "bytes" | "trim"> {
+    return this.#cache;
   }
 
   get(key: string): Uint8Array | undefined {
@@ -96,7 +96,7 @@ export class ReplicatedState implements NamedEntries {
   loaded(key: string, value: Uint8Array): void {
     const cache = this.#cache;
     if (cache.bytes < LOADED_BYTES_MAX && this.#isSmallVersion(key, value) && cache.hasRoom)
-      cache.addNewest(key, value);
+      cache.setNewest(key, value);
   }
 
   #read(key: string, cache: MemoTable<string, Uint8Array | undefined>): Uint8Array | undefined {
@@ -117,14 +117,14 @@ export class ReplicatedState implements NamedEntries {
 
   readonly #olderEntry: MemoTable<string, Uint8Array> = {
     get: (key) => this.#cache.get(key),
-    set: (key, value) => this.#cachedLeft-- > 0 && this.#cache.addRead(key, value),
+    set: (key, value) => this.#cachedLeft-- > 0 && this.#cache.set(key, value),
   };
 
   readonly #anyEntry: MemoTable<string, Uint8Array> = {
     get: this.#olderEntry.get,
     set: (key, value) => {
       if (!this.#isSmallVersion(key, value)) this.#olderEntry.set(key, value);
-      else if (this.#cache.hasRoom || this.#cachedLeft-- > 0) this.#cache.addNewest(key, value);
+      else if (this.#cache.hasRoom || this.#cachedLeft-- > 0) this.#cache.setNewest(key, value);
     },
   };
 
@@ -146,13 +146,11 @@ export class ReplicatedState implements NamedEntries {
 
   set(key: string, value: Uint8Array): void {
     this.accessCost += CHANGE_COST + value.length / BYTES_PER_COST;
-    this.#current.set(key, this.#cacheWritten(key, value) ?? this.#arena.copy(value));
-  }
-
-  /** Other entries only replace cached ones, because many are written and never read. */
-  #cacheWritten(key: string, value: Uint8Array): Uint8Array | undefined {
-    if (this.#isSmallVersion(key, value)) return this.#cache.addNewest(key, value);
-    return this.#cache.delete(key) ? this.#cache.addRead(key, value) : undefined;
+    // Not the cache's copy, which would keep its whole slab alive while the disk is slow.
+    this.#current.set(key, this.#arena.copy(value));
+    if (this.#isSmallVersion(key, value)) this.#cache.setNewest(key, value);
+    // Other entries only replace cached ones, because many are written and never read.
+    else if (this.#cache.delete(key)) this.#cache.set(key, value);
   }
 
   delete(key: string): void {

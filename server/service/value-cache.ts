@@ -1,12 +1,12 @@
 /**
- * The entries of the state that stay in memory (docs/internals/store.md, "Values in memory"). They are packed into
+ * Byte strings that stay in memory, by name (docs/internals/store.md, "Values in memory"). They are packed into
  * *slabs* outside the heap, on two *shelves* with a limit each: the store's newest small values, and other entries that
  * were read. A full shelf drops its oldest slab.
  *
  * Invariants
  * 1. `get` returns what was last added under a name and not deleted since, or nothing.
  * 2. A slab is only appended to, so bytes that were returned never change.
- * 3. A record is *live* while the table has its position. `Slab.liveBytes` counts those records.
+ * 3. A record is *live* while a table has its position. `Slab.liveBytes` counts those records.
  */
 import { hashOfName, NameTable, NO_CELL } from "./name-table.ts";
 
@@ -22,6 +22,11 @@ const READ_SLAB_BYTES = 64 * 1024;
 const NEWEST_BYTES_MAX = (SLABS_MAX / 2) * NEWEST_SLAB_BYTES;
 /** A low limit makes slabs smaller, so that dropping one does not empty the shelf. */
 const SHELF_SLABS_MIN = 8;
+
+/** Several tables, because growing one would pause the replica for a second. */
+const TABLES = 64;
+/** A lower limit is reached in steps of this size, for the same reason. */
+const DROPPED_BYTES_MAX = 4 * 1024 * 1024;
 
 /** A record is the hash and length of the name, the length of the value, the name and the value. */
 const NAME_LENGTH_AT = 4;
@@ -93,21 +98,23 @@ function newShelf(slabBytes: number, bytesMax: () => number): Shelf {
 
 /** Names are latin1. */
 export class ValueCache {
-  readonly #table = new NameTable();
+  readonly #tables = Array.from({ length: TABLES }, () => new NameTable());
+  /** What the tables have grown by. */
+  #tableBytes = 0;
   readonly #newest: Shelf;
   readonly #read: Shelf;
   /** By number. */
   readonly #slabs: (Slab | null)[] = [];
   readonly #freeNumbers: number[] = [];
 
-  /** The limits may change. The table counts towards that of the newest values. */
+  /** The limits may change. The tables count towards that of the newest values. */
   constructor(limits: { readonly newest: () => number; readonly read: () => number }) {
-    this.#newest = newShelf(NEWEST_SLAB_BYTES, () => Math.min(NEWEST_BYTES_MAX, limits.newest()) - this.#table.bytes);
+    this.#newest = newShelf(NEWEST_SLAB_BYTES, () => Math.min(NEWEST_BYTES_MAX, limits.newest()) - this.#tableBytes);
     this.#read = newShelf(READ_SLAB_BYTES, limits.read);
   }
 
   get bytes(): number {
-    return this.#newest.bytes + this.#read.bytes + this.#table.bytes;
+    return this.#newest.bytes + this.#read.bytes + this.#tableBytes;
   }
 
   /** Whether another of the newest values would displace none. */
@@ -117,30 +124,40 @@ export class ValueCache {
   }
 
   get(name: string): Uint8Array | undefined {
-    const cell = this.#find(name, hashOfName(name));
+    const hash = hashOfName(name);
+    const cell = this.#find(name, hash);
     if (cell === NO_CELL) return undefined;
-    const position = this.#table.positionAt(cell);
+    const position = this.#tableOf(hash).positionAt(cell);
     return this.#slabOf(position).valueAt(position & OFFSET_MASK);
   }
 
-  /** Returns the cache's copy, unless it has declined the value. */
-  addNewest(name: string, value: Uint8Array): Uint8Array | undefined {
-    return this.#add(this.#newest, name, value);
+  /** Copies the value, unless it declines it. */
+  set(name: string, value: Uint8Array): void {
+    this.#add(this.#read, name, value);
   }
 
-  addRead(name: string, value: Uint8Array): Uint8Array | undefined {
-    return this.#add(this.#read, name, value);
+  setNewest(name: string, value: Uint8Array): void {
+    this.#add(this.#newest, name, value);
   }
 
   /** Returns whether the name was cached. */
   delete(name: string): boolean {
-    return this.#remove(name, hashOfName(name));
+    return this.#newest.bytes + this.#read.bytes > 0 && this.#remove(name, hashOfName(name));
   }
 
-  /** Frees what exceeds the present limits. */
+  /** Frees some of what exceeds the present limits. Call it regularly. */
   trim(): void {
-    for (const shelf of [this.#newest, this.#read]) this.#dropOldest(shelf, shelf.bytesMax());
-    this.#table.shrink((position) => this.#bury(position));
+    for (const shelf of [this.#newest, this.#read]) this.#dropOldest(shelf, 0);
+    for (const table of this.#tables) {
+      const { bytes } = table;
+      table.shrink(this.#bury);
+      this.#tableBytes += table.bytes - bytes;
+    }
+  }
+
+  /** A table itself uses the highest bits of the hash, and the lowest is always set. */
+  #tableOf(hash: number): NameTable {
+    return this.#tables[(hash >>> 1) % TABLES] as NameTable;
   }
 
   #slabOf(position: number): Slab {
@@ -148,7 +165,7 @@ export class ValueCache {
   }
 
   #find(name: string, hash: number): number {
-    const table = this.#table;
+    const table = this.#tableOf(hash);
     for (let cell = table.find(hash); cell !== NO_CELL; cell = table.find(hash, cell)) {
       const position = table.positionAt(cell);
       if (this.#slabOf(position).hasNameAt(position & OFFSET_MASK, name)) return cell;
@@ -156,21 +173,21 @@ export class ValueCache {
     return NO_CELL;
   }
 
-  #add(shelf: Shelf, name: string, value: Uint8Array): Uint8Array | undefined {
+  #add(shelf: Shelf, name: string, value: Uint8Array): void {
     const hash = hashOfName(name);
     this.#remove(name, hash);
     const size = HEADER_BYTES + name.length + value.length;
     const slab = this.#slabWithRoom(shelf, size);
-    if (slab === null) return undefined;
-    const offset = slab.usedBytes;
-    if (!this.#enter(slab, hash, size)) return undefined;
-    slab.writeAt(offset, hash, name, value);
-    return slab.valueAt(offset);
+    if (slab !== null && this.#enter(slab, hash, size)) slab.writeAt(slab.usedBytes - size, hash, name, value);
   }
 
   /** Makes the next `size` bytes of the slab a live record. */
   #enter(slab: Slab, hash: number, size: number): boolean {
-    if (!this.#table.add(hash, slab.positionOf(slab.usedBytes))) return false;
+    const table = this.#tableOf(hash);
+    const { bytes } = table;
+    const isAdded = table.add(hash, slab.positionOf(slab.usedBytes));
+    this.#tableBytes += table.bytes - bytes;
+    if (!isAdded) return false;
     slab.usedBytes += size;
     slab.liveBytes += size;
     return true;
@@ -179,18 +196,19 @@ export class ValueCache {
   #remove(name: string, hash: number): boolean {
     const cell = this.#find(name, hash);
     if (cell === NO_CELL) return false;
-    const position = this.#table.positionAt(cell);
-    this.#table.remove(cell);
+    const table = this.#tableOf(hash);
+    const position = table.positionAt(cell);
+    table.remove(cell);
     this.#bury(position);
     return true;
   }
 
-  /** Accounts for a record that has left the table. */
-  #bury(position: number): void {
+  /** Accounts for a record that has left its table. */
+  readonly #bury = (position: number): void => {
     const slab = this.#slabOf(position);
     slab.liveBytes -= slab.sizeAt(position & OFFSET_MASK);
     if (slab.liveBytes === 0 && slab !== slab.shelf.open) this.#drop(slab);
-  }
+  };
 
   #slabWithRoom(shelf: Shelf, size: number): Slab | null {
     const { open } = shelf;
@@ -199,16 +217,16 @@ export class ValueCache {
     if (size > bytesMax / 2) return null;
     const usualBytes = Math.min(shelf.slabBytes, Math.floor(bytesMax / SHELF_SLABS_MIN));
     // A large record gets a slab of its own, so that the open one is not closed half empty.
-    if (size > usualBytes / 4) return this.#addSlab(shelf, size, bytesMax);
-    const slab = this.#addSlab(shelf, usualBytes, bytesMax);
+    if (size > usualBytes / 4) return this.#addSlab(shelf, size);
+    const slab = this.#addSlab(shelf, usualBytes);
     if (slab === null) return null;
     shelf.open = slab;
     this.#gather(slab);
     return slab;
   }
 
-  #addSlab(shelf: Shelf, length: number, bytesMax: number): Slab | null {
-    this.#dropOldest(shelf, bytesMax - length);
+  #addSlab(shelf: Shelf, length: number): Slab | null {
+    this.#dropOldest(shelf, length);
     const number = this.#freeNumbers.pop() ?? this.#slabs.length;
     if (number >= SLABS_MAX) return null;
     const slab = new Slab(number, shelf, length);
@@ -228,7 +246,8 @@ export class ValueCache {
     if (sparsest !== null) this.#drop(sparsest, into);
   }
 
-  #dropOldest(shelf: Shelf, bytesMax: number): void {
+  #dropOldest(shelf: Shelf, wantedBytes: number): void {
+    const bytesMax = Math.max(shelf.bytesMax(), shelf.bytes - DROPPED_BYTES_MAX) - wantedBytes;
     if (shelf.bytes <= bytesMax) return;
     for (const slab of shelf.slabs) {
       this.#drop(slab);
@@ -238,10 +257,10 @@ export class ValueCache {
 
   /** The live records move to `into`, or leave the cache. */
   #drop(slab: Slab, into: Slab | null = null): void {
-    const table = this.#table;
     for (let offset = 0, size = 0; slab.liveBytes > 0; offset += size) {
       size = slab.sizeAt(offset);
       const hash = slab.view.getInt32(offset);
+      const table = this.#tableOf(hash);
       let cell = table.find(hash);
       while (cell !== NO_CELL && table.positionAt(cell) !== slab.positionOf(offset)) cell = table.find(hash, cell);
       if (cell === NO_CELL) continue;

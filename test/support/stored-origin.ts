@@ -11,6 +11,7 @@ export function loadOrigin(entries: ReadonlyMap<string, Uint8Array>, level: numb
   const store = new KvStore({
     state: { ...unchanged, get: (key) => get(SERVICE_SPACE + key), named: { ...unchanged, get } },
     level: () => level,
+    written: () => undefined,
   });
   for (const [name, value] of sorted) {
     if (name.startsWith(SERVICE_SPACE)) store.load(name.slice(SERVICE_SPACE.length), value);

@@ -82,6 +82,7 @@ export class KvStore implements Store, StoreHistory {
   readonly saved: SavedIndex;
   readonly #state: ServiceState;
   readonly #level: () => number;
+  readonly #written: (key: string) => void;
   readonly #protectsHistory: () => boolean;
   readonly #shortensHistory: () => boolean;
   readonly #entries: CountedEntries;
@@ -112,11 +113,12 @@ export class KvStore implements Store, StoreHistory {
   #compactions = 0;
   #compacting = false;
 
-  constructor({ state, level, protectsHistory = () => false, shortensHistory = () => false }: KvStoreOptions) {
+  constructor({ state, level, written, protectsHistory = () => false, shortensHistory = () => false }: KvStoreOptions) {
     this.#shortensHistory = shortensHistory;
     this.#protectsHistory = protectsHistory;
     this.#state = state;
     this.#level = level;
+    this.#written = written;
     this.#entries = new CountedEntries(state);
     this.#ages = new Ages(this.#entries);
     this.#stamps = new Stamps(this.#entries);
@@ -466,6 +468,7 @@ export class KvStore implements Store, StoreHistory {
   #replace(revision: number, { key, value }: StoreWrite): void {
     const keys = this.#keys;
     const known = keys.slot(key);
+    this.#written(key);
     if (value === null) {
       assert(known !== undefined, "a deletion names a key that exists");
       this.#index.currentBytes += this.#index.setBase(known, 0);
@@ -527,6 +530,7 @@ export class KvStore implements Store, StoreHistory {
     const entry = writer.view();
     this.#entries.add(changeName(revision, index), entry);
     this.#record({ slot, revision, index, bytes: writer.length }, header);
+    this.#written(key);
     this.#tell(key, slot, revision, entry);
   }
 
@@ -627,6 +631,7 @@ export class KvStore implements Store, StoreHistory {
 interface KvStoreOptions {
   readonly state: ServiceState;
   readonly level: () => number;
+  readonly written: (key: string) => void;
   /** Whether recent changes are kept even if the history exceeds its limits. */
   readonly protectsHistory?: () => boolean;
   /** Whether a party is near its bounds, so that only recent changes are kept. */

@@ -5,11 +5,16 @@
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
+import { recall } from "../../../protocol/base/memo.ts";
 import type { Result, WireEntry } from "../../../protocol/store/commands.ts";
-import { type StoreCommandOf, storeCommandSchema } from "../../../protocol/store/store-commands.ts";
+import { encodeStoreResult, type StoreCommandOf, storeCommandSchema } from "../../../protocol/store/store-commands.ts";
+import type { ValueCache } from "../value-cache.ts";
 import type { Store } from "./contract.ts";
 import { conditionHolds, conflict, keyFault, valueFault } from "./refusal.ts";
 import type { Work } from "./work.ts";
+
+/** Larger responses are not cached, because caching would save little of their cost. */
+const ANSWER_BYTES_MAX = 4 * 1024;
 
 const PLAIN_TAGS: readonly (number | undefined)[] = (["put", "cas", "delete", "get"] as const).map(
   (type) => storeCommandSchema.tags[type],
@@ -20,12 +25,22 @@ export function isPlain(command: Uint8Array): boolean {
   return PLAIN_TAGS.includes(command[1]);
 }
 
+/** The answer for a missing key has the store's revision, so any write would outdate it. */
+function isCacheable(answer: Result | Uint8Array): boolean {
+  return ArrayBuffer.isView(answer) && answer.length <= ANSWER_BYTES_MAX;
+}
+
 export class PlainCommands {
   readonly #store: Store;
+  readonly #answers: ValueCache;
   readonly #level: () => number;
 
-  constructor(store: Store, level: () => number) {
+  /**
+   * `answers` caches the encoded answers to `get`. Its owner must delete a key's answer whenever the key is written.
+   */
+  constructor(store: Store, answers: ValueCache, level: () => number) {
     this.#store = store;
+    this.#answers = answers;
     this.#level = level;
   }
 
@@ -50,14 +65,19 @@ export class PlainCommands {
     return { type: "deleted", revision: this.#store.commit([{ key, value: null, lease: "" }]) };
   }
 
-  get(command: StoreCommandOf<"get">): Result {
+  /** Returns an encoded response if the key exists. */
+  get(command: StoreCommandOf<"get">): Result | Uint8Array {
     const fault = keyFault(command.key);
     if (fault) return fault;
-    const present = this.#store.find(latin1(command.key));
+    return recall(this.#answers, latin1(command.key), this.#answer, isCacheable);
+  }
+
+  readonly #answer = (key: string): Result | Uint8Array => {
+    const present = this.#store.find(key);
     if (!present) return { type: "absent", revision: this.#store.revision };
     const { createRevision, modRevision, version } = present;
-    return { type: "found", value: present.value(), createRevision, modRevision, version };
-  }
+    return encodeStoreResult({ type: "found", value: present.value(), createRevision, modRevision, version });
+  };
 
   range(command: StoreCommandOf<"range">, work: Work): Result {
     const from = latin1(command.from);

@@ -185,6 +185,23 @@ test("the newest values take a sixteenth of the process's memory, and give it up
   expect(steps.at(-1)?.valuesMib).toBe(0);
 });
 
+test("values that a start has cached, or that are dropped but not collected, do not make a replica low on memory", () => {
+  const { fake, outside, heap } = inProcess();
+  const cache = { bytes: 60 * MIB, trim: () => Object.assign(cache, { bytes: heap.newestBytesMax }) };
+  const replica = { space: { memoryLow: false }, cache, halt: () => expect.unreachable() };
+  const lowAfterPeriod = (): boolean => {
+    fake.ms += 3_000;
+    heap.guard(replica, 0);
+    return replica.space.memoryLow;
+  };
+  fake.live = 630;
+  fake.collect();
+  outside.mib = 160;
+  expect([lowAfterPeriod(), lowAfterPeriod(), lowAfterPeriod(), cache.bytes]).toEqual([false, false, false, 0]);
+  fake.collect();
+  expect(lowAfterPeriod(), "the collection has freed nothing, so the memory was not the cache's").toBe(true);
+});
+
 test("near the process's memory limit, a replica collects garbage and lowers its limit on bytes in flight", () => {
   const { fake, heap } = inProcess();
   fake.garbage = 300;

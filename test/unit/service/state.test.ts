@@ -106,3 +106,11 @@ test("a range that exceeds the room for the newest values leaves those that are 
   expect(diskReads()).toBe(2_000);
   expect(diskReads()).toBeLessThan(1_700);
 });
+
+test("an unwritten change does not keep a slab of the cache alive", () => {
+  const { state } = setUp();
+  state.hasStore = true;
+  state.set("ka", new Uint8Array(100));
+  const cached = state.get("ka");
+  expect(state.takeGroup().get("ka")?.buffer).not.toBe(cached?.buffer);
+});

@@ -17,7 +17,7 @@ const quarters = fc.nat(60).map((count) => count / 4);
 
 function storeAfter(changes: readonly [key: string, deletes: boolean][]): KvStore {
   const nothing = { get: () => undefined, set: () => undefined, delete: () => undefined };
-  const store = new KvStore({ state: { ...nothing, named: nothing }, level: () => SINCE.store });
+  const store = new KvStore({ state: { ...nothing, named: nothing }, level: () => SINCE.store, written: () => {} });
   for (const [key, deletes] of changes)
     store.commit([{ key, value: deletes && store.find(key) ? null : EMPTY, lease: "" }]);
   return store;

@@ -88,7 +88,7 @@ describe("removal of old key versions from the history", () => {
   test("from protocol level 4 on, removes changes younger than 30 seconds if there are more than 100,000", () => {
     const nothing = { get: () => undefined, set: () => undefined, delete: () => undefined };
     const state = { ...nothing, named: nothing };
-    const store = new KvStore({ state, level: () => 4 });
+    const store = new KvStore({ state, level: () => 4, written: () => undefined });
     store.retain({ ...DEFAULT_RETENTION, changes: 10_000 });
     const oldest = [1, 2, 3].map((instance) => {
       store.commit(Array.from({ length: 50_000 }, (_, index) => write(`${index}`, "")));

@@ -34,6 +34,7 @@ export class StoreBench {
   store: KvStore;
   instance = 0;
   timeMs = MONTH_MS;
+  readonly written: string[] = [];
   /** By revision: all keys that existed, and the changes that led there. */
   readonly states: ReadonlyMap<string, Kept>[] = [new Map()];
   readonly changes: (readonly [key: string, text: Shown])[][] = [[]];
@@ -66,7 +67,7 @@ export class StoreBench {
         disk.delete(`k${key}`);
       },
     };
-    return new KvStore({ state, level: () => this.level });
+    return new KvStore({ state, level: () => this.level, written: (key) => this.written.push(key) });
   }
 
   /** Restarts from the stored entries. */
