@@ -111,7 +111,9 @@ export class Forwarding implements Listener {
     const { size } = entry.holders;
     // The other forwarders need this replica to join them, even if it alone demands signatures from the client.
     if (size >= view.weakQuorum) this.#queue.vouch(entry);
-    if (this.#isWitnessed(entry, distanceAllowanceUs(this.#context))) this.#queue.record(entry, "witnessedUs", nowUs);
+    // The allowance needs a median, and most requests have no FORWARD that it could apply to.
+    const allowanceUs = size === 0 ? 0 : distanceAllowanceUs(this.#context);
+    if (this.#isWitnessed(entry, allowanceUs)) this.#queue.record(entry, "witnessedUs", nowUs);
     // W forwarders, this replica included, mean that the leader may soon be blamed, so it must prefer the request.
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
