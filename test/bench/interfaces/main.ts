@@ -1,6 +1,6 @@
 /**
- * Thirteen tasks with small and large inputs, through each interface of four replicas, beside three etcd members. A cell has
- * the median milliseconds of Quorate and of etcd, and their ratio.
+ * Thirteen tasks with small and large inputs, through each interface of four replicas, beside three etcd members. A
+ * cell has the median milliseconds of Quorate and of etcd, and their ratio.
  *
  *   npm run bench -- interfaces --etcd FILE
  *
