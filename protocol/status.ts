@@ -6,7 +6,7 @@ import { z } from "zod";
 import { tryParseJson } from "./base/json-limits.ts";
 import { ADMINISTRATORS_MAX, KEY_BYTES_MAX, REPLICAS_MAX } from "./base/limits.ts";
 import { MIRRORED_MAX } from "./config/mirrored.ts";
-import { keySchema } from "./membership/cluster.ts";
+import { keySchema } from "./membership/cluster-schemas.ts";
 
 /** The most instances by which a replica may lag and still count as ready. */
 export const READY_LAG_MAX = 1_000;

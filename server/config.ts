@@ -17,6 +17,7 @@ import { tildeFault } from "../platform/path-mistakes.ts";
 import { systemCause } from "../platform/system-cause.ts";
 import { usableCores } from "../platform/usable-cores.ts";
 import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/errors.ts";
+import { firstIssue } from "../protocol/base/json-schemas.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/base/limits.ts";
 import { clusterFileFrom, fileText, jsonFileText, refuseKeyAsPath } from "../protocol/config/file-text.ts";
 import { typingFault } from "../protocol/config/host-name.ts";
@@ -41,7 +42,7 @@ import {
   type KnownAddresses,
   reachedAt,
 } from "../protocol/membership/address-list.ts";
-import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protocol/membership/cluster.ts";
+import { type Cluster, type ClusterFile, clusterOf } from "../protocol/membership/cluster.ts";
 import { decodeChain, VIEWS_SUFFIX } from "../protocol/membership/view-chain.ts";
 import { BANDWIDTH_MBIT_MIN } from "../protocol/ordering/progress.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../protocol/ordering/view.ts";

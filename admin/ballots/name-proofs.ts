@@ -10,7 +10,7 @@
 import { z } from "zod";
 import { fromHex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { longList } from "../../protocol/base/json-limits.ts";
+import { longList } from "../../protocol/base/json-schemas.ts";
 import { jsonFileText } from "../../protocol/config/file-text.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { PROPOSAL_AHEAD_MS_MAX } from "../../protocol/governance/proposal.ts";

@@ -8,7 +8,7 @@
 import { z } from "zod";
 import { fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { longList } from "../../protocol/base/json-limits.ts";
+import { firstIssue, longList } from "../../protocol/base/json-schemas.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { fileText, jsonFileText } from "../../protocol/config/file-text.ts";
 import { settingFault } from "../../protocol/config/json-text.ts";
@@ -23,7 +23,7 @@ import {
 } from "../../protocol/governance/ballot.ts";
 import { isName } from "../../protocol/governance/names.ts";
 import type { Proposal } from "../../protocol/governance/proposal.ts";
-import { firstIssue, keySchema } from "../../protocol/membership/cluster.ts";
+import { keySchema } from "../../protocol/membership/cluster-schemas.ts";
 import { decodeChain, encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import { administers, type View } from "../../protocol/ordering/view.ts";
 import { namesGivenBy, subjectKeysOf } from "../review/access.ts";

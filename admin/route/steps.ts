@@ -4,6 +4,7 @@ import { grantBody } from "../../client/base/grant-arguments.ts";
 import type { HistoryLimits, Key } from "../../client/base/kv-types.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { firstIssue } from "../../protocol/base/json-schemas.ts";
 import { CLIENTS_MAX, HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
@@ -16,7 +17,6 @@ import {
 } from "../../protocol/governance/party-file.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
-import { firstIssue } from "../../protocol/membership/cluster.ts";
 import type { Address, Change } from "../../protocol/membership/reconfiguration.ts";
 import { moveFault } from "../../protocol/ordering/move.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";

@@ -13,7 +13,7 @@ import {
   encodeAddressList,
   type SignedAddressList,
 } from "../../protocol/membership/address-list.ts";
-import { keySchema } from "../../protocol/membership/cluster.ts";
+import { keySchema } from "../../protocol/membership/cluster-schemas.ts";
 import {
   decodeSignedStatement,
   encodeSignedStatement,

@@ -2,7 +2,7 @@
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import type { VerifyingCrypto } from "../../protocol/crypto/contract.ts";
-import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
+import { type ClusterFile, checkedClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { decodeChain, ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Trust } from "../../protocol/proofs/verify.ts";
 
@@ -25,9 +25,8 @@ export interface VerifyReceiptOptions extends VerifyOptions {
 
 /** @throws QuorateError CONFIG_INVALID */
 export function trustOf(crypto: VerifyingCrypto, { cluster, views }: VerifyOptions): Trust {
-  const parsed = clusterFileSchema.safeParse(typeof cluster === "string" ? jsonOf(cluster) : cluster);
-  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `cluster: ${firstIssue(parsed.error)}`);
-  const { genesis, view } = clusterOf(crypto, parsed.data);
+  const file = checkedClusterFile(typeof cluster === "string" ? jsonOf(cluster) : cluster, "cluster");
+  const { genesis, view } = clusterOf(crypto, file);
   if (views === undefined || views === null) return { crypto, genesis, chain: ViewChain.of(view) };
   // Ignoring a damaged file would make retired keys valid again.
   const chain = decodeChain(crypto, view, views);

@@ -3,7 +3,7 @@
 import { isBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { withHosts } from "../../protocol/config/host-name.ts";
-import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
+import { type ClusterFile, checkedClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { storedViews, type ViewStore } from "../connections/view-follower.ts";
 import { SessionNumbers } from "../requests/session-opening.ts";
 import { Session, type SessionOptions } from "./session.ts";
@@ -28,14 +28,13 @@ interface Opening
 export async function openSession(options: Opening): Promise<Session> {
   const { crypto, transport, clock, identity, administers = false, isStore, onWrongAnswer } = options;
   const { views: store = null, sessionNumbers: numbers = processNumbers } = options;
-  const parsed = clusterFileSchema.safeParse(options.cluster);
-  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
+  const file = checkedClusterFile(options.cluster, "the cluster file");
   if (!isBytes(identity?.boxSecret)) {
     const todo = "for the content of a key file, pass identityFromKeyFile(text)";
     throw new QuorateError("INVALID_ARGUMENT", `identity does not hold keys as byte arrays; ${todo}`);
   }
   // An administrator must be able to correct an invalid host.
-  const cluster = clusterOf(crypto, administers ? parsed.data : withHosts(parsed.data, "the cluster file"));
+  const cluster = clusterOf(crypto, administers ? file : withHosts(file, "the cluster file"));
   const known = await storedViews(crypto, cluster.view, store);
   const signed = options.signed ?? cluster.signedRequests;
   const ports = { crypto, transport, clock, store, numbers };

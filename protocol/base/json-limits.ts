@@ -2,7 +2,6 @@
  * Limits for JSON from other parties. Parsing and validating tiny values takes hundreds of times their size, and deep
  * nesting overflows the stack, so a limit on bytes is not enough.
  */
-import * as z from "zod/mini";
 
 /** Large enough for the largest cluster file in UTF-16. */
 export const JSON_FILE_BYTES_MAX = 4 * 1024 * 1024;
@@ -24,13 +23,6 @@ export function jsonExcess(text: string, valuesMax = JSON_VALUES_MAX, depthMax =
     if ((opens || character === ",") && ++values > valuesMax) return `has more than ${valuesMax} values`;
   }
   return null;
-}
-
-/** Like `z.array`, but stops at the first invalid item instead of collecting an issue for each. */
-export function longList<T extends z.core.$ZodType>(item: T): z.ZodMiniType<z.output<T>[]> {
-  const isValid = (list: unknown): boolean =>
-    Array.isArray(list) && list.every((each) => z.safeParse(item, each).success);
-  return z.pipe(z.custom<z.input<T>[]>(isValid, "must be a list of valid items"), z.array(item));
 }
 
 /** Undefined if the text is not JSON. */

@@ -4,9 +4,9 @@
  * Each value is plain text. In a folder that has the key `TYPES_NAME`, text that JSON reads as a boolean, a number,
  * null, a list or an empty object has that type, unless that key lists the setting as text.
  */
-import * as z from "zod/mini";
 import { QuorateError } from "../base/errors.ts";
 import { tryParseJson } from "../base/json-limits.ts";
+import * as shape from "../base/json-shape.ts";
 import { quoted } from "./json-text.ts";
 
 export const TYPES_NAME = ".kv-types";
@@ -16,17 +16,17 @@ export const DEPTH_MAX = 100;
 /** `name` is the key without the prefix. */
 export type Setting = readonly [name: string, value: string];
 
-const exceptionSchema = z.strictObject({
+const EXCEPTION = shape.object({
   /** The key also types all folders in this object. Only 0.9.0 wrote this; now each folder has its own key. */
-  section: z.optional(z.literal(true)),
+  section: shape.optional(shape.oneOf(true)),
   /** The setting is text, whatever its value looks like. */
-  string: z.optional(z.literal(true)),
+  string: shape.optional(shape.oneOf(true)),
   /** The last level of the name, if that is empty or contains a slash. */
-  name: z.optional(z.string()),
+  name: shape.optional(shape.string()),
   /** Spellings that had no quotes in YAML, such as `no`. They apply to the last level, the value and all inside it. */
-  unquoted: z.optional(z.array(z.string())),
+  unquoted: shape.optional(shape.list(shape.string())),
 });
-export type Exception = z.infer<typeof exceptionSchema>;
+export type Exception = shape.Infer<typeof EXCEPTION>;
 /** By the full name of a setting or an object. */
 export type Exceptions = Map<string, Exception>;
 
@@ -55,14 +55,19 @@ export function exceptionsText(exceptions: Exceptions): string {
   return `[${lines.join(",")}]`;
 }
 
+const EXCEPTIONS = shape.list<[string, Exception]>((pair) => {
+  const isPair = Array.isArray(pair) && pair.length === 2 && typeof pair[0] === "string";
+  if (!isPair) return shape.misfit(pair, "must be a name and its exception");
+  const exception = EXCEPTION(pair[1]);
+  return exception instanceof shape.Misfit ? exception : [pair[0], exception];
+});
+
 /** @throws QuorateError DECODE_FAILED */
 export function parseExceptions(key: string, text: string): Exceptions {
-  try {
-    return new Map(z.array(z.tuple([z.string(), exceptionSchema])).parse(JSON.parse(text)));
-  } catch {
-    const message = `the key ${quoted(key)} does not describe the types of settings; deploy the file with kv restore`;
-    throw new QuorateError("DECODE_FAILED", message);
-  }
+  const pairs = EXCEPTIONS(tryParseJson(text));
+  if (!(pairs instanceof shape.Misfit)) return new Map(pairs);
+  const message = `the key ${quoted(key)} does not describe the types of settings; deploy the file with kv restore`;
+  throw new QuorateError("DECODE_FAILED", message);
 }
 
 /** Where the folders of a name end, including the top: `a/b/c` has 0, 2 and 4. */

@@ -2,8 +2,9 @@
 import { utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { JSON_FILE_BYTES_MAX, JSON_VALUES_MAX, jsonExcess } from "../base/json-limits.ts";
+import { Misfit } from "../base/json-shape.ts";
 import { type Identity, parseKeyFile, type Role } from "../crypto/identity.ts";
-import { type ClusterFile, clusterFileSchema, firstIssue } from "../membership/cluster.ts";
+import { CLUSTER_FILE, type ClusterFile } from "../membership/cluster.ts";
 import { withHosts } from "./host-name.ts";
 import { jsonFaults, settingFault } from "./json-text.ts";
 
@@ -50,20 +51,14 @@ export function jsonFileText(
   return text.replace(CAPITAL_KEYS, (key) => key.toLowerCase());
 }
 
-/** The error text for `clients`, the only setting with a union type. */
-const CLIENTS = 'must be "open", or a list of client ids of 64 hexadecimal digits each';
-
 /** @throws QuorateError CONFIG_INVALID */
 export function clusterFileFrom(bytes: Uint8Array, name: string): ClusterFile {
   const invalid = (why: string): QuorateError =>
     new QuorateError("CONFIG_INVALID", `${name} ${why}; it must be the cluster.json that kv init wrote`, { name });
-  const json: unknown = JSON.parse(jsonFileText(bytes, invalid));
-  const parsed = clusterFileSchema.safeParse(json, {
-    error: (issue) => (issue.code === "invalid_union" ? CLIENTS : settingFault(issue)),
-  });
-  if (parsed.success) return withHosts(parsed.data, name);
+  const file = CLUSTER_FILE(JSON.parse(jsonFileText(bytes, invalid)));
+  if (!(file instanceof Misfit)) return withHosts(file, name);
   if (hasSecretKey(fileText(bytes))) throw invalid("contains a secret key");
-  throw new QuorateError("CONFIG_INVALID", `${name}: ${firstIssue(parsed.error)}`, { name });
+  throw new QuorateError("CONFIG_INVALID", `${name}: ${file.text(settingFault(file.issue))}`, { name });
 }
 
 /** @throws QuorateError KEY_FILE_INVALID */

@@ -1,6 +1,7 @@
 /** Describes errors in a JSON file for the user: syntax errors with their line, and settings with invalid values. */
 import { type JSONVisitor, printParseErrorCode, visit } from "jsonc-parser";
 import type { z } from "zod";
+import type { Issue } from "../base/json-shape.ts";
 
 const SHOWN_CHARACTERS = 40;
 const SHOWN_KEYS = 10;
@@ -71,8 +72,8 @@ function visible(text: string): string {
   });
 }
 
-/** Formats a zod issue for the user. Pass it as `schema.safeParse(value, { error: settingFault })`. */
-export function settingFault(issue: z.core.$ZodRawIssue): string | undefined {
+/** Words an issue for the user. With zod, pass it as `schema.safeParse(value, { error: settingFault })`. */
+export function settingFault(issue: z.core.$ZodRawIssue | Issue): string | undefined {
   const { code, input } = issue;
   if (code === "unrecognized_keys")
     return `there is no setting ${issue.keys.slice(0, SHOWN_KEYS).map(shown).join(" or ")}`;

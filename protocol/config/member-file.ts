@@ -7,7 +7,8 @@ import { z } from "zod";
 import { type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { tryParseJson } from "../base/json-limits.ts";
-import { firstIssue, keySchema, memberSchema } from "../membership/cluster.ts";
+import { firstIssue } from "../base/json-schemas.ts";
+import { keySchema, memberSchema } from "../membership/cluster-schemas.ts";
 import type { Ready } from "../membership/reconfiguration.ts";
 import type { Member, ReplicaId } from "../ordering/view.ts";
 

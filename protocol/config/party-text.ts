@@ -1,8 +1,8 @@
 /** Reads a party file that another party sent, however a mail program or an editor saved it. */
 import { QuorateError } from "../base/errors.ts";
+import { firstIssue } from "../base/json-schemas.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { PARTY_FILE_BYTES_MAX, type Party, partyFileSchema, verifyParty } from "../governance/party-file.ts";
-import { firstIssue } from "../membership/cluster.ts";
 import { hasSecretKey, jsonFileText } from "./file-text.ts";
 import { hostFault } from "./host-name.ts";
 import { jsonFaults, quoted, settingFault } from "./json-text.ts";

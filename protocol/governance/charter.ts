@@ -10,20 +10,20 @@
 import * as z from "zod/mini";
 import { type Digest, fromHex, hex, latin1, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
-import { JSON_VALUES_MAX, jsonExcess, longList, tryParseJson } from "../base/json-limits.ts";
+import { JSON_VALUES_MAX, jsonExcess, tryParseJson } from "../base/json-limits.ts";
+import { longList, schemaOf } from "../base/json-schemas.ts";
 import { Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, RULES_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import {
+  CLUSTER_FIELDS,
   type Cluster,
   type ClusterFile,
-  clusterFileSchema,
-  keySchema,
   NO_CLUSTER,
   ORIGIN_REVISION_OFFSET,
   opennessOf,
-  revisionOffsetSchema,
 } from "../membership/cluster.ts";
+import { keySchema, revisionOffsetSchema } from "../membership/cluster-schemas.ts";
 import { addressUsed } from "../membership/next-view.ts";
 import { writeTag } from "../ordering/view.ts";
 import { keyMarks, type Party, partyFileSchema } from "./party-file.ts";
@@ -40,20 +40,20 @@ export const PARTIES_MAX = ADMINISTRATORS_MAX;
 const FINGERPRINT_DIGITS = 40;
 
 const count = z.int().check(z.minimum(0));
-const { mode, f, signedRequests, rotation, maxClients } = clusterFileSchema.shape;
+const { mode, f, signedRequests, rotation, maxClients } = CLUSTER_FIELDS;
 const names = longList(z.strictObject({ key: keySchema, name: z.string() }));
 
 const charterSchema = z.strictObject({
   format: z.literal(1),
   settings: z.strictObject({
     level: count,
-    mode,
-    f,
+    mode: schemaOf(mode),
+    f: schemaOf(f),
     threshold: count,
     faultModel: z.enum(["plain", "malicious"]),
-    rotation,
-    signedRequests,
-    maxClients,
+    rotation: z.optional(schemaOf(rotation)),
+    signedRequests: schemaOf(signedRequests),
+    maxClients: schemaOf(maxClients),
     /**
      * Where each party's client may write; it may read all keys. "none" grants no rights, and "open" gives everyone all
      * rights.

@@ -2,18 +2,14 @@
  * The public cluster file: the first members, their addresses, and who may be a client. Later changes are not in it. It
  * is the root of trust: the *genesis digest* h(0) is computed from it (protocol sections 1 and 3).
  */
-import * as z from "zod/mini";
-import en from "zod/v4/locales/en.js";
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { jsonExcess } from "../base/json-limits.ts";
+import * as shape from "../base/json-shape.ts";
 import { Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, CLIENTS_MAX, RAISED_REVISION_MAX, REPLICAS_MAX } from "../base/limits.ts";
 import type { VerifyingCrypto } from "../crypto/contract.ts";
 import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, writeTag } from "../ordering/view.ts";
-
-// Browsers load this file, so it uses zod/mini, which has no messages of its own.
-z.config(en());
 
 /**
  * A cluster founded from a snapshot begins at least this far above the snapshot's revision. The old cluster never gets
@@ -30,71 +26,79 @@ export function revisionOffsetAt(foundedMs: number, snapshotRevision: number): n
   return Math.max(ORIGIN_REVISION_OFFSET, foundedMs * 1_000 - snapshotRevision);
 }
 
-export const revisionOffsetSchema = z.int().check(z.minimum(ORIGIN_REVISION_OFFSET), z.maximum(RAISED_REVISION_MAX));
+export const REVISION_OFFSET = shape.integer({ min: ORIGIN_REVISION_OFFSET, max: RAISED_REVISION_MAX });
 
 /** Used in `origin` in place of an old cluster's id and root if the cluster was founded from a charter. */
 export const NO_CLUSTER = "0".repeat(64);
 
 /** A key, id or digest. */
-export const keySchema = z.string().check(z.regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits"));
-const port = z.int().check(z.minimum(1), z.maximum(65_535));
+export const KEY = shape.matching(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits");
+const PORT = shape.integer({ min: 1, max: 65_535 });
 
-export const memberSchema = z.strictObject({
-  id: z.int().check(z.minimum(0), z.maximum(65_535)),
-  host: z.string().check(z.minLength(1), z.maxLength(255)),
-  clientPort: port,
-  peerPort: port,
-  adminPort: port,
-  signKey: keySchema,
-  boxKey: keySchema,
-});
+export const MEMBER_FIELDS = {
+  id: shape.integer({ max: 65_535 }),
+  host: shape.string({ min: 1, max: 255 }),
+  clientPort: PORT,
+  peerPort: PORT,
+  adminPort: PORT,
+  signKey: KEY,
+  boxKey: KEY,
+};
 
-export const clusterFileSchema = z.strictObject({
-  format: z.literal(1),
-  clusterId: keySchema,
-  mode: z.enum(["bft", "cft"]),
-  f: z.int().check(z.minimum(0)),
-  members: z.array(memberSchema).check(z.minLength(1), z.maxLength(REPLICAS_MAX)),
-  administrators: z.array(keySchema).check(z.minLength(1), z.maxLength(ADMINISTRATORS_MAX)),
+const CLIENT_IDS = shape.list(KEY, { max: 10_000 });
+const CLIENTS: shape.Shape<"open" | string[]> = (input) => {
+  if (Array.isArray(input)) return CLIENT_IDS(input);
+  const rule = 'must be "open", or a list of client ids of 64 hexadecimal digits each';
+  return input === "open" ? input : shape.misfit(input, rule);
+};
+
+export const CLUSTER_FIELDS = {
+  format: shape.oneOf(1),
+  clusterId: KEY,
+  mode: shape.oneOf("bft", "cft"),
+  f: shape.integer(),
+  members: shape.list(shape.object(MEMBER_FIELDS), { min: 1, max: REPLICAS_MAX }),
+  administrators: shape.list(KEY, { min: 1, max: ADMINISTRATORS_MAX }),
   /** How many administrators must sign a statement. Default 1. */
-  administratorThreshold: z.optional(z.int().check(z.minimum(1), z.maximum(ADMINISTRATORS_MAX))),
+  administratorThreshold: shape.optional(shape.integer({ min: 1, max: ADMINISTRATORS_MAX })),
   /**
    * The ids of the allowed clients, as `kv id` prints them, or "open" to allow every client. Use "open" only for
    * development.
    */
-  clients: z.union([z.literal("open"), z.array(keySchema).check(z.maxLength(10_000))]),
+  clients: CLIENTS,
   /** If true, each request must have a signature instead of a vector of MACs. */
-  signedRequests: z.boolean(),
+  signedRequests: shape.boolean,
   /** The default is "plain". Like the rest of the view, it is part of the genesis digest. */
-  faultModel: z.optional(z.enum(["plain", "malicious"])),
+  faultModel: shape.optional(shape.oneOf("plain", "malicious")),
   /** How many consecutive instances each leader orders. Only for the fault model "malicious". */
-  rotation: z.optional(z.int().check(z.minimum(1), z.maximum(ROTATION_MAX))),
-  maxClients: z.int().check(z.minimum(1), z.maximum(CLIENTS_MAX)),
+  rotation: shape.optional(shape.integer({ min: 1, max: ROTATION_MAX })),
+  maxClients: shape.integer({ min: 1, max: CLIENTS_MAX }),
   /**
    * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`.
    * It is part of the genesis digest.
    */
-  origin: z.optional(
-    z.strictObject({
+  origin: shape.optional(
+    shape.object({
       /**
        * The id of the cluster from which the snapshot was taken. `root` and `instance` belong to the state in the
        * snapshot. If more than the permanent keys is restored, `root` is a digest that says what.
        */
-      clusterId: keySchema,
-      root: keySchema,
-      instance: z.int().check(z.minimum(0), z.maximum(Number.MAX_SAFE_INTEGER)),
+      clusterId: KEY,
+      root: KEY,
+      instance: shape.integer(),
       /** SHA-256 of the snapshot file, or of the charter. */
-      snapshot: keySchema,
+      snapshot: KEY,
       /** Added to the store revision of the snapshot, unless a charter has its own offset. */
-      revisionOffset: revisionOffsetSchema,
+      revisionOffset: REVISION_OFFSET,
     }),
   ),
-});
+};
+export const CLUSTER_FILE = shape.object(CLUSTER_FIELDS);
 /**
  * The content of `cluster.json`, which `kv init` writes: the members, the administrators and the clients of a new
  * cluster.
  */
-export type ClusterFile = z.infer<typeof clusterFileSchema>;
+export type ClusterFile = shape.Infer<typeof CLUSTER_FILE>;
 export type ClusterOrigin = NonNullable<ClusterFile["origin"]>;
 
 /** A validated cluster file. */
@@ -124,17 +128,14 @@ export function parseClusterFile(text: string, name: string): ClusterFile {
       cause,
     );
   }
-  const parsed = clusterFileSchema.safeParse(json);
-  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `${name}: ${firstIssue(parsed.error)}`, { name });
-  return parsed.data;
+  return checkedClusterFile(json, name, { name });
 }
 
-/** The first issue on one line, as `path: what is wrong`. */
-export function firstIssue(error: z.core.$ZodError): string {
-  const issue = error.issues[0];
-  if (!issue) return "invalid";
-  const path = issue.path.map(String).join(".");
-  return path === "" ? issue.message : `${path}: ${issue.message}`;
+/** Returns a copy. @throws QuorateError CONFIG_INVALID with the path of the first wrong setting */
+export function checkedClusterFile(json: unknown, name: string, detail: { name?: string } = {}): ClusterFile {
+  const file = CLUSTER_FILE(json);
+  if (file instanceof shape.Misfit) throw new QuorateError("CONFIG_INVALID", `${name}: ${file.text()}`, detail);
+  return file;
 }
 
 /** @throws QuorateError CONFIG_INVALID */

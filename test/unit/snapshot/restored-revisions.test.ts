@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { RAISED_REVISION_MAX } from "../../../protocol/base/limits.ts";
-import { revisionOffsetAt, revisionOffsetSchema } from "../../../protocol/membership/cluster.ts";
+import { revisionOffsetAt } from "../../../protocol/membership/cluster.ts";
+import { revisionOffsetSchema } from "../../../protocol/membership/cluster-schemas.ts";
 
 const NOW_MS = Date.UTC(2030, 0);
 const firstRevision = (ms: number, snapshot: number): number =>

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { clusterFileSchema, clusterOf, parseClusterFile } from "../../../../protocol/membership/cluster.ts";
+import { checkedClusterFile, clusterOf, parseClusterFile } from "../../../../protocol/membership/cluster.ts";
 import {
   faultsTolerated,
   leaderOf,
@@ -111,7 +111,7 @@ describe("quorums and leaders (protocol section 1)", () => {
     const crash = { ...file(3, 1, "cft"), faultModel: "malicious" as const, signedRequests: true };
     expect(() => clusterOf(nodeCrypto, crash)).toThrow(/requires mode bft/);
     for (const rotation of [0, 1.5, ROTATION_MAX + 1]) {
-      expect(clusterFileSchema.safeParse({ ...malicious, rotation }).success).toBe(false);
+      expect(() => checkedClusterFile({ ...malicious, rotation }, "c.json")).toThrow("c.json: rotation: ");
     }
   });
 });
@@ -151,6 +151,6 @@ describe("the cluster file", () => {
     expect(() =>
       clusterOf(nodeCrypto, { ...base, members: base.members.map((member) => ({ ...member, id: 0 })) }),
     ).toThrow(/same id/);
-    expect(clusterFileSchema.parse(JSON.parse(JSON.stringify(base)))).toEqual(base);
+    expect(parseClusterFile(JSON.stringify(base), "c.json")).toEqual(base);
   });
 });
