@@ -12,8 +12,7 @@ import { completeStdoutWrites } from "../platform/whole-stdout.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
 import { isPartlyRead } from "./input/shared-input.ts";
 import { run } from "./program.ts";
-import { EXIT } from "./terminal/exit.ts";
-import { wasInterrupted } from "./terminal/interrupt.ts";
+import { EXIT, wasInterrupted } from "./terminal/exit.ts";
 
 let onlyPrints = false;
 const endWithStdout = (ends: boolean): void => {

@@ -12,12 +12,11 @@ import { readVariable } from "../platform/environment.ts";
 import { addSources } from "../platform/stack-sources.ts";
 import { BUILD, versionText } from "../platform/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
+import { isCommand, type LoadedCommand, loadCommands } from "./command-table.ts";
 import { acceptDashedData, Command, refuseLostBytes } from "./input/command.ts";
 import { DURATION_NOTE } from "./input/durations.ts";
 import { addGlobalOptions, chooseCluster, type Globals, takeEnvironment, takeFileContents } from "./input/globals.ts";
 import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
-import { type CommandGroups, keyCommands } from "./key-commands.ts";
-import { separateCommand } from "./running/command-start.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
 import { withProposals, withProposingCommand } from "./terminal/party-advice.ts";
@@ -50,7 +49,7 @@ function onlyPrints(command: Parser): boolean {
   return LISTINGS.includes(command.name()) && command.parent?.name() !== "proposal" && receipt === undefined;
 }
 
-export function buildProgram(streams: Io, end: (code: number) => void, more?: CommandGroups): Command {
+export function buildProgram(streams: Io, end: (code: number) => void, commands: readonly LoadedCommand[]): Command {
   let verbatim = false;
   let escapesJson = false;
   let stdout = streams.stdout;
@@ -92,14 +91,12 @@ export function buildProgram(streams: Io, end: (code: number) => void, more?: Co
     escapesJson = isJson && program.opts().utf8 !== true;
     streams.endWithStdout?.(onlyPrints(command));
   });
-  for (const [heading, commands] of Object.entries({ ...keyCommands(io, end), ...more?.(io, end) })) {
-    program.commandsGroup(heading);
-    for (const command of commands) {
-      for (const each of [command, ...command.commands]) each.copyInheritedSettings(program);
-      refuseRepeatedOptions(command);
-      acceptDashedData(command);
-      program.addCommand(command);
-    }
+  for (const { heading, make } of commands) {
+    const command = make(io, end);
+    for (const each of [command, ...command.commands]) each.copyInheritedSettings(program);
+    refuseRepeatedOptions(command);
+    acceptDashedData(command);
+    program.commandsGroup(heading).addCommand(command);
   }
   // Added last, so that `kv --help` lists it in the last group.
   program.helpCommand("help [command]", "show help for a command");
@@ -113,14 +110,14 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   const end = (code: number): void => {
     exitCode = code;
   };
-  let program = buildProgram(io, end);
-  if (commandsIn(program, argv).length === 0 || argv.some((word) => word === "--help" || word === "-h"))
-    program = buildProgram(io, end, (await import("./other-commands.ts")).otherCommands);
-  const path = commandsIn(program, argv);
+  const words = plainWords(argv);
+  const program = buildProgram(io, end, await commandsFor(argv, words[0]));
+  const path = commandsIn(program, words);
   const named = path.at(-1);
   const verb = named ? path.map((command) => command.name()).join(" ") : null;
   try {
-    await program.parseAsync(verb === "lock" ? separateCommand(program, argv) : argv, { from: "user" });
+    const args = verb === "lock" ? (await import("./running/command-start.ts")).separateCommand(program, argv) : argv;
+    await program.parseAsync(args, { from: "user" });
     return exitCode;
   } catch (error) {
     const ending = endingOf((named && helpInsteadOfData(error, named)) ?? error, verb);
@@ -133,6 +130,13 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
       writeErr(io, `${addSources(error as Error).stack}\n`);
     return ending.exitCode;
   }
+}
+
+/** Only the named command, unless help, completion or the suggestion for a mistyped name needs them all. */
+async function commandsFor(argv: readonly string[], name = ""): Promise<LoadedCommand[]> {
+  if (!isCommand(name)) return argv[0] === "--version" ? [] : await loadCommands();
+  const needsAll = name === "completion" || argv.includes("--help") || argv.includes("-h");
+  return await loadCommands(needsAll ? undefined : name);
 }
 
 /** Adds `--propose` to suggested commands if several administrators must sign. */
@@ -149,15 +153,22 @@ async function fitted(line: string, globals: Pick<Globals, "cluster">): Promise<
 /**
  * The command and its subcommand, as in `client grant`. Stops at the first unknown word, which may be an argument.
  */
-function commandsIn(program: Parser, argv: readonly string[]): Parser[] {
-  const takesValue = (word = ""): boolean =>
-    program.options.some(({ long, short, required }) => required && (word === long || word === short));
+function commandsIn(program: Parser, words: readonly string[]): Parser[] {
   const path: Parser[] = [];
   let command: Parser | undefined = program;
-  for (const word of argv.filter((word, at) => !word.startsWith("-") && !takesValue(argv[at - 1]))) {
+  for (const word of words) {
     command = command.commands.find((each) => each.name() === word);
     if (!command) break;
     path.push(command);
   }
   return path;
+}
+
+/** Without options, and without the values of the global ones. */
+function plainWords(argv: readonly string[]): string[] {
+  const globals = new Command();
+  addGlobalOptions(globals);
+  const takesValue = (word = ""): boolean =>
+    globals.options.some(({ long, short, required }) => required && (word === long || word === short));
+  return argv.filter((word, at) => !word.startsWith("-") && !takesValue(argv[at - 1]));
 }

@@ -7,9 +7,9 @@ import { creationOf, type ExpiryFlags, leaseOption, ttlOption } from "../input/e
 import { globalsOf } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { fileOption, readValue } from "../input/value-input.ts";
+import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "../receipt/write-option.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { appendedOutput } from "../terminal/result-text.ts";
-import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 interface Options extends ArgumentForm, ReceiptOption, ExpiryFlags {}
 

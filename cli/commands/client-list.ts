@@ -5,10 +5,10 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { storedRule } from "../../protocol/governance/rule-forms.ts";
 import { ruleName } from "../../protocol/governance/rules.ts";
 import { Command } from "../input/command.ts";
+import { ADMIN_KEY_OPTION } from "../input/signing-options.ts";
 import { type Invocation, invocationOf, previewing } from "../proposal/connection.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { escaped, prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
-import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 
 interface NamedList extends ClientList {
   readonly names: ReadonlyMap<string, string>;

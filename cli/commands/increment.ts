@@ -13,10 +13,10 @@ import { creationOf, type ExpiryFlags, leaseOption, ttlOption } from "../input/e
 import { globalsOf } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseAmount } from "../input/numbers.ts";
+import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "../receipt/write-option.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { incrementedText } from "../terminal/result-text.ts";
-import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 interface Options extends ArgumentForm, ReceiptOption, ExpiryFlags {
   readonly min?: bigint;

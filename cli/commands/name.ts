@@ -7,6 +7,7 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
 import { Command } from "../input/command.ts";
 import { namedKeyIn } from "../input/public-keys.ts";
+import { ADMIN_KEY_OPTION } from "../input/signing-options.ts";
 import { invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
 import { keyMeant, mayName, WHOLE_KEY } from "../proposal/keys.ts";
 import { forceOption, PROPOSED_JSON, withPropose } from "../proposal/options.ts";
@@ -14,7 +15,6 @@ import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { tableText } from "../terminal/text.ts";
-import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 
 interface Known {
   readonly key: string;

@@ -28,6 +28,7 @@ import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn, parseSize } from "../input/numbers.ts";
 import { programWord } from "../input/pasted.ts";
 import { skipLeasedOption } from "../input/protections.ts";
+import { ADMIN_KEY_OPTION } from "../input/signing-options.ts";
 import { chooseReplicaId } from "../local/member-place.ts";
 import type { FoundOptions } from "../party/settings.ts";
 import type { NewPartyFolder } from "../party/write-party.ts";
@@ -39,7 +40,6 @@ import { NO_CLIENTS_WARNING } from "../signers/connecting.ts";
 import { readAdministratorKey } from "../signers/keys.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 
 const JOINS =
   "The new party runs kv party init --join, starts kv-server, and sends its party file. Each approver confirms the keys in the\n" +

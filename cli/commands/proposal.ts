@@ -5,6 +5,7 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 import { Command } from "../input/command.ts";
 import { integerIn } from "../input/numbers.ts";
 import { outputName, requireReplaceable, writeOutput } from "../input/piped-files.ts";
+import { ADMIN_KEY_OPTION } from "../input/signing-options.ts";
 import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
 import {
   forceOption,
@@ -16,7 +17,7 @@ import {
 } from "../proposal/options.ts";
 import { jsonFor } from "../proposal/values.ts";
 import { type Io, writeErr, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
+import { administratorsOf } from "../view/administrators.ts";
 
 const PROPOSAL_JSON =
   '{"id","state":"pending"|"approved"|"partly-done"|"done"|"void"|"expired"|"superseded","reason","approvals":[{"key","name","castMs"}],' +

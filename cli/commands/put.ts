@@ -13,10 +13,10 @@ import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseExpectation, parseRevision } from "../input/numbers.ts";
 import { fileOption, readValue } from "../input/value-input.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
+import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "../receipt/write-option.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { swappedText, writtenText } from "../terminal/result-text.ts";
-import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 const VALUE_NOTE =
   "VALUE is text. Without VALUE or --file the command reads stdin, as in date | kv put now, unless stdin is a file that a\n" +

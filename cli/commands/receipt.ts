@@ -1,13 +1,13 @@
-/** `kv receipt`, and the option `--receipt` of writes. The implementation is loaded on demand. */
+/** `kv receipt`. The implementation is loaded on demand. */
 
 import { InvalidArgumentError, Option } from "commander";
 import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
 import { withKv } from "../cluster/session.ts";
 import { Command } from "../input/command.ts";
-import { globalsAndFormat, globalsOf } from "../input/globals.ts";
+import { globalsAndFormat } from "../input/globals.ts";
 import { base64Option, keyArgument, type RangeBounds, rangeOf } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
-import type { ReceiptedWrite, Taken } from "../receipt/taking.ts";
+import type { Taken } from "../receipt/taking.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { timeText } from "../terminal/text.ts";
@@ -91,23 +91,4 @@ function takenText(format: "simple" | "json" | "raw", { receipt, evidence }: Tak
   const count = text.match(/^(put|delete) /gm)?.length ?? 0;
   const held = `${count} ${/^changes /m.test(text) ? "change" : "key"}${count === 1 ? "" : "s"}`;
   return `saved ${file}: revision ${revision} at ${timeText(timeMs)}, signed by replicas ${signers.join(", ")}; it holds ${held}\n`;
-}
-
-export interface ReceiptOption {
-  readonly receipt?: string;
-}
-
-export const RECEIPT_NOTE =
-  "--receipt checks FILE before the write. If only the receipt fails, the write's result is printed and the exit code is 3.";
-
-export function receiptOption(): Option {
-  return new Option("--receipt <file>", "save a receipt for this write, which can be checked with kv verify");
-}
-
-export async function writeWithReceipt<T>(io: Io, command: Command, steps: ReceiptedWrite<T>): Promise<void> {
-  const globals = globalsOf(command);
-  const { receipt } = command.opts<ReceiptOption>();
-  if (receipt === undefined) return await steps.report(await withKv(globals, io, steps.write));
-  const { writeAndTake } = await import("../receipt/taking.ts");
-  await writeAndTake(globals, io, receipt, steps);
 }

@@ -18,11 +18,12 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
 import { Command } from "../input/command.ts";
 import { isPipe } from "../input/piped-files.ts";
+import { ADMIN_KEY_OPTION } from "../input/signing-options.ts";
 import { type Invocation, invocationOf } from "../proposal/connection.ts";
 import { forceOption, STEPS_OPTION, VALUES_OPTION, withoutOption, withWait } from "../proposal/options.ts";
 import { ask } from "../terminal/ask.ts";
 import { type Io, writeReport, writeVerbatim } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
+import { administratorsOf } from "../view/administrators.ts";
 import { orderIn, outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
 

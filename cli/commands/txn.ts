@@ -11,12 +11,12 @@ import { Command } from "../input/command.ts";
 import { globalsAndFormat } from "../input/globals.ts";
 import { LINE_BYTES_MAX, LineError } from "../input/jsonl.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
+import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "../receipt/write-option.ts";
 import { CommandExit, EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeErr, writeOut } from "../terminal/io.ts";
 import { txnFrom } from "../txn/parts.ts";
 import { type Committed, committedText, isCutOff } from "../txn/results.ts";
 import { txnFromText } from "../txn/text.ts";
-import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 const OPEN_DELETION =
   "the last line is a delete without a line end, and would delete other keys if the input was cut short; end it with a line end";

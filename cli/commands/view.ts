@@ -23,6 +23,7 @@ import { chooseCluster, globalsAndFormat, globalsOf } from "../input/globals.ts"
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readJson, signKeyIn } from "../input/public-keys.ts";
+import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../input/signing-options.ts";
 import { invocationOf, previewing } from "../proposal/connection.ts";
 import { knownMember } from "../proposal/keys.ts";
 import {
@@ -39,7 +40,6 @@ import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { counted } from "../terminal/text.ts";
-import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
 import { ofAnotherCluster } from "../view/order-file.ts";
 import { setAddressesCommand } from "../view/set-addresses.ts";

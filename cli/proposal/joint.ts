@@ -1,14 +1,12 @@
-/** The options that turn a write command into a joint write. */
+/** The options that turn a write command into a joint write. What proposes it is loaded only for `--propose`. */
 
 import { Option } from "commander";
 import type { JointChange } from "../../admin/route/joint-steps.ts";
 import type { Command } from "../input/command.ts";
+import { ADMIN_KEY_OPTION } from "../input/signing-options.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
-import { invocationOf } from "./connection.ts";
 import { forceOption, type ProposeOptions, VALUES_OPTION, withPropose } from "./options.ts";
-import { submitChange } from "./submit.ts";
 
 export interface JointOptions extends ProposeOptions {
   readonly compare?: boolean;
@@ -31,8 +29,10 @@ export function proposes(options: JointOptions & { readonly receipt?: string }):
   throw usageError("--admin-key, --valid-for and --no-compare can be used only with --propose");
 }
 
-export function submitJoint(io: Io, command: Command, change: JointChange): Promise<void> {
+export async function submitJoint(io: Io, command: Command, change: JointChange): Promise<void> {
+  const { invocationOf } = await import("./connection.ts");
+  const { submitChange } = await import("./submit.ts");
   const options = command.opts<JointOptions>();
   const whole = change.type === "compact" ? change : { compare: options.compare, ...change };
-  return submitChange(invocationOf(io, command), { change: whole, manner: io.stdin.isTTY ? "confirmed" : "shown" });
+  await submitChange(invocationOf(io, command), { change: whole, manner: io.stdin.isTTY ? "confirmed" : "shown" });
 }

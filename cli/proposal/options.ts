@@ -6,9 +6,9 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { Command } from "../input/command.ts";
 import { parseDurationMs, parseValidityMs } from "../input/durations.ts";
 import { integerIn } from "../input/numbers.ts";
+import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../input/signing-options.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { OutputStream } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 
 export interface ProposeOptions {
   readonly adminKey?: readonly string[];

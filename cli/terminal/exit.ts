@@ -36,6 +36,17 @@ export function usageError(message: string): CommandExit {
   return new CommandExit(EXIT.USAGE, message);
 }
 
+let interrupted = false;
+
+/** A signal has asked the command to stop (interrupt.ts). */
+export function noteInterruption(): void {
+  interrupted = true;
+}
+
+export function wasInterrupted(): boolean {
+  return interrupted;
+}
+
 const EXIT_OF_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   CONFLICT: EXIT.REFUSED,
   SEQUENCE_CONFLICT: EXIT.REFUSED,

@@ -6,6 +6,7 @@
 import { onAbort } from "../../client/base/cancelling.ts";
 import { hasCode } from "../../protocol/base/errors.ts";
 import { EXIT_AT_ONCE, terminalWatch } from "../../server/process/stop-request.ts";
+import { noteInterruption } from "./exit.ts";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
 
@@ -14,12 +15,6 @@ export interface Signals {
   readonly asked: AbortSignal;
   /** While set, this handler receives all signals instead. */
   diverted: ((signal: NodeJS.Signals) => void) | null;
-}
-
-let interrupted = false;
-
-export function wasInterrupted(): boolean {
-  return interrupted;
 }
 
 /** Returns null if `use` was interrupted and threw ABORTED. */
@@ -34,7 +29,7 @@ export async function interruptible<T>(use: (signals: Signals) => Promise<T>): P
       if (signals.diverted) signals.diverted(signal);
       else if (isPlea && stop.signal.aborted) process.exit(EXIT_AT_ONCE);
       else if (ends) {
-        interrupted = true;
+        noteInterruption();
         stop.abort(signal);
       }
     };

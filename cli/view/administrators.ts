@@ -1,4 +1,4 @@
-/** What all commands for administrators share: their options and their keys. */
+/** The keys with which the commands for administrators sign. */
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -8,15 +8,6 @@ import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Caller } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
-
-export const ADMIN_KEY_OPTION = [
-  "--admin-key <file...>",
-  "administrators' key files, or public keys for ssh-agent or --sign-command (default: admin.key or admin.pub next to the cluster file)",
-] as const;
-export const SIGN_ONLY_OPTION = [
-  "--sign-only <file>",
-  "write the change to this file instead of applying it, so that other administrators can sign it with kv sign",
-] as const;
 
 export type AdministratorKeys = [AdministratorKey, ...AdministratorKey[]];
 

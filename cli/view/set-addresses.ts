@@ -31,9 +31,10 @@ import { Command } from "../input/command.ts";
 import { chooseCluster, type Globals, globalsAndFormat } from "../input/globals.ts";
 import { plainHost } from "../input/hosts.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
+import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../input/signing-options.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut, writeVerbatim } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
+import { administratorsOf } from "./administrators.ts";
 import { signatureProgressText, writeOrderFile } from "./order-file.ts";
 
 interface Options {

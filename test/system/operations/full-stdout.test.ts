@@ -7,8 +7,8 @@ import { statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { otherCommands } from "../../../cli/other-commands.ts";
 import { buildProgram } from "../../../cli/program.ts";
+import { allCommands } from "../../support/all-commands.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { compiled, Program } from "../../support/programs.ts";
 import { testIo } from "../../unit/cli/streams.ts";
@@ -50,7 +50,7 @@ const WITHOUT_DATA = ["lock", "dev", "init", "ui", "recover", "etcd", "compact",
 test("every command that prints data fails if its file takes only a part of a write", {
   timeout: 360_000,
 }, async () => {
-  const names = buildProgram(testIo(), () => {}, otherCommands).commands.map((command) => command.name());
+  const names = buildProgram(testIo(), () => {}, allCommands).commands.map((command) => command.name());
   expect(names.filter((name) => !PRINTING.some((line) => line.split(" ")[0] === name))).toEqual(WITHOUT_DATA);
 
   const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });

@@ -1,5 +1,6 @@
 /** Finds advice that cannot be followed, because it names an option that the command lacks. */
 import type { Command } from "commander";
+import { loadCommands } from "../../../cli/command-table.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import type { Io } from "../../../cli/terminal/io.ts";
 
@@ -22,7 +23,7 @@ export async function foreignOptions(argv: readonly string[], text: string, io: 
   const own = ELSEWHERE.reduce((rest, pattern) => rest.replace(pattern, ""), text);
   const named = (own.match(OPTION) ?? []).filter((flag) => !typed.includes(flag));
   if (named.length === 0) return [];
-  const program = buildProgram(io, () => undefined, (await import("../../../cli/other-commands.ts")).otherCommands);
+  const program = buildProgram(io, () => undefined, await loadCommands());
   const below = (parent: Command, word: string): Command =>
     parent.commands.find((each) => each.name() === word) ?? parent;
   const known = [...program.options, ...argv.reduce(below, program).options].map(({ long }) => long);

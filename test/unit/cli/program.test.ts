@@ -3,11 +3,11 @@
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { CommanderError } from "commander";
 import { describe, expect, test } from "vitest";
-import { otherCommands } from "../../../cli/other-commands.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import { endingOf } from "../../../cli/terminal/exit.ts";
 import { ASK_OUTCOME, UnknownOutcomeError } from "../../../client/base/errors.ts";
 import { type ErrorCode, QuorateError } from "../../../protocol/base/errors.ts";
+import { allCommands } from "../../support/all-commands.ts";
 import { folderPerTest, kv, testIo } from "./streams.ts";
 
 const folder = folderPerTest();
@@ -193,7 +193,7 @@ describe("a kv usage error (exit code 2)", () => {
 });
 
 describe("kv help", () => {
-  const all = buildProgram(testIo(), () => {}, otherCommands);
+  const all = buildProgram(testIo(), () => {}, allCommands);
   const verbs = all.commands.map((command) => command.name());
   const paths = all.commands.flatMap((verb) => [
     [verb.name()],
@@ -211,7 +211,7 @@ describe("kv help", () => {
 
   async function helpOf(path: readonly string[]): Promise<string> {
     const io = testIo();
-    const program = buildProgram(io, () => {}, otherCommands);
+    const program = buildProgram(io, () => {}, allCommands);
     await expect(program.parseAsync([...path, "--help"], { from: "user" })).rejects.toBeInstanceOf(CommanderError);
     return io.out();
   }
@@ -226,7 +226,7 @@ describe("kv help", () => {
           const words = (part.split(" > ")[0] ?? "").trim().replace("$id", id).split(" ");
           if (words.shift() !== "kv") continue;
           // Parse only: the actions are replaced.
-          const program = buildProgram(testIo(), () => {}, otherCommands);
+          const program = buildProgram(testIo(), () => {}, allCommands);
           const seen: string[] = [];
           for (const verb of program.commands) {
             for (const command of [verb, ...verb.commands]) command.action(() => void seen.push(verb.name()));

@@ -3,9 +3,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { expect, test } from "vitest";
-import { otherCommands } from "../../../cli/other-commands.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import { withProposals } from "../../../cli/terminal/party-advice.ts";
+import { allCommands } from "../../support/all-commands.ts";
 import { testIo } from "../cli/streams.ts";
 
 const root = join(import.meta.dirname, "../../..");
@@ -28,7 +28,7 @@ function faultIn(program: Command, words: readonly string[]): string | null {
 }
 
 test("messages in the source code suggest only kv commands and options that exist", () => {
-  const program = buildProgram(testIo(), () => undefined, otherCommands);
+  const program = buildProgram(testIo(), () => undefined, allCommands);
   const faults: string[] = [];
   let advised = 0;
   for (const folder of ["protocol", "platform", "storage", "client", "admin", "server", "apps", "cli"]) {
@@ -48,7 +48,7 @@ test("messages in the source code suggest only kv commands and options that exis
 });
 
 test("in a multi-party cluster, the kv commands that messages suggest include --propose wherever it is needed", () => {
-  const differing = buildProgram(testIo(), () => undefined, otherCommands).commands.flatMap((group) =>
+  const differing = buildProgram(testIo(), () => undefined, allCommands).commands.flatMap((group) =>
     group.commands.flatMap((command) => {
       const words = `kv ${group.name()} ${command.name()}`;
       const proposes = command.options.some(({ long }) => long === "--propose");

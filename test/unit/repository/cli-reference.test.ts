@@ -6,8 +6,8 @@
 import { type Command, Help as Formatter, type Option } from "commander";
 import { expect, test } from "vitest";
 import { wrapMarkdown } from "../../../build/wrap/prose.ts";
-import { otherCommands } from "../../../cli/other-commands.ts";
 import { buildProgram } from "../../../cli/program.ts";
+import { allCommands } from "../../support/all-commands.ts";
 import { run } from "../../support/programs.ts";
 import { testIo } from "../cli/streams.ts";
 
@@ -83,7 +83,7 @@ function section([name, text, shared = []]: Help): string {
 }
 
 test("docs/reference/cli.md matches the output of `npm run docs`", async () => {
-  const kv = buildProgram(testIo(), () => {}, otherCommands);
+  const kv = buildProgram(testIo(), () => {}, allCommands);
   const shared = sharedOptions(kv);
   const helps = [...helpsOf("kv", kv, shared), await serverHelp()].toSpliced(1, 0, sharedHelp(shared));
   const names = [...kv.commands.map((verb) => `kv ${verb.name()}`), "kv-server"];

@@ -1,5 +1,5 @@
-import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram } from "../../../../cli/program.ts";
+import { allCommands } from "../../../support/all-commands.ts";
 import { compiled, run } from "../../../support/programs.ts";
 import { kv, testIo } from "../../../unit/cli/streams.ts";
 
@@ -20,7 +20,7 @@ export function sectionOf(text: string, heading: string): string[] {
 
 /** Subcommands list their commands under "Commands"; `kv --help` has a heading for each group. */
 function commandsOf(text: string): string[] {
-  const groups = buildProgram(testIo(), () => {}, otherCommands).commands.map((command) =>
+  const groups = buildProgram(testIo(), () => {}, allCommands).commands.map((command) =>
     command.helpGroup().replace(/:$/, ""),
   );
   const entries = ["Commands", ...new Set(groups)].flatMap((heading) => sectionOf(text, heading));

@@ -1,11 +1,12 @@
 /** The command line of `kv lock`, and the advice of refused writes. */
 import { expect, test } from "vitest";
+import { loadCommands } from "../../../../cli/command-table.ts";
 import { buildProgram } from "../../../../cli/program.ts";
 import { separateCommand } from "../../../../cli/running/command-start.ts";
 import { kv, testIo } from "../streams.ts";
 import { newCluster } from "./fake-cluster.ts";
 
-const program = buildProgram(testIo(), () => undefined);
+const program = buildProgram(testIo(), () => undefined, await loadCommands("lock"));
 const separated = (line: string): string => separateCommand(program, line.split(" ")).join(" ");
 
 test.each([

@@ -9,7 +9,6 @@ import type { ProposalInfo } from "../../../../admin/ballots/proposal-info.ts";
 import type { Network } from "../../../../admin/members/network.ts";
 import { jointStep } from "../../../../admin/route/joint-steps.ts";
 import { type ProposedChange, stepsOf } from "../../../../admin/route/steps.ts";
-import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram, run as runWith } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
 import { exportWarnings, shortId, stateLines } from "../../../../cli/proposal/text.ts";
@@ -23,6 +22,7 @@ import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { signStatement } from "../../../../protocol/ordering/administration.ts";
+import { allCommands } from "../../../support/all-commands.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { folderPerTest, kv as run, testIo } from "../streams.ts";
 
@@ -71,7 +71,7 @@ test("administrative kv commands accept --propose, --note and --valid-for, excep
     ...command.commands.flatMap((verb) => below(verb, `${path} ${verb.name()}`)),
   ];
   const signing = below(
-    buildProgram(testIo(), () => {}, otherCommands),
+    buildProgram(testIo(), () => {}, allCommands),
     "kv",
   ).filter(([, flags]) => flags.includes("--admin-key"));
   const lacking = signing.filter(

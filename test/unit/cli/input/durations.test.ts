@@ -2,8 +2,8 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { expect, test } from "vitest";
 import { parseDurationMs, parseTtl } from "../../../../cli/input/durations.ts";
-import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram } from "../../../../cli/program.ts";
+import { allCommands } from "../../../support/all-commands.ts";
 import { testIo } from "../streams.ts";
 
 interface Input {
@@ -28,7 +28,7 @@ function inputsOf(command: Command, path: string): Input[] {
 }
 
 const inputs = inputsOf(
-  buildProgram(testIo(), () => undefined, otherCommands),
+  buildProgram(testIo(), () => undefined, allCommands),
   "kv",
 );
 const isDuration = ({ usage }: Input): boolean => /[<[]duration[>\]]/.test(usage);

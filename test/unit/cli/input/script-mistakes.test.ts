@@ -4,10 +4,10 @@ import type { Command } from "commander";
 import { expect, test } from "vitest";
 import { takesAnyBytes } from "../../../../cli/input/command.ts";
 import { refuseScriptMistakes } from "../../../../cli/input/script-mistakes.ts";
-import { otherCommands } from "../../../../cli/other-commands.ts";
 import { buildProgram } from "../../../../cli/program.ts";
 import { writeOut } from "../../../../cli/terminal/io.ts";
 import { readSettings } from "../../../../server/config.ts";
+import { allCommands } from "../../../support/all-commands.ts";
 import { folderPerTest, kv, testIo } from "../streams.ts";
 
 const folder = folderPerTest();
@@ -44,7 +44,7 @@ test("kv ignores the carriage return and trailing spaces of its environment vari
 test("of kv's free-text options, only --note, --keys and the etcd credentials accept an empty value", () => {
   const all = (command: Command): Command[] => [command, ...command.commands.flatMap(all)];
   const accepted = new Set<string | undefined>();
-  for (const command of all(buildProgram(testIo(), () => undefined, otherCommands))) {
+  for (const command of all(buildProgram(testIo(), () => undefined, allCommands))) {
     for (const option of command.options.filter((each) => each.required && !each.parseArg && !takesAnyBytes(each))) {
       command.setOptionValue(option.attributeName(), "");
       try {
