@@ -67,18 +67,21 @@ const required: Plugin = {
 };
 
 /**
- * `ws` requires these modules at once, but needs them only for TLS and compression. Loading them would delay every
- * start of `kv`.
+ * These packages import these modules at once. But `ws` needs them only for TLS and compression, and Commander for
+ * subcommands that are programs. Loading them would delay every start of `kv`, and every import of the SDK.
  */
 const loadedOnUse: Plugin = {
   name: "loaded-on-use",
   setup(builder) {
     const namespace = "loaded-on-use";
-    builder.onResolve({ filter: /^(https|tls|zlib)$/ }, ({ path, importer }) =>
-      importer.includes(join("node_modules", "ws", "lib")) ? { path, namespace } : undefined,
-    );
+    const loadOnUse = (folder: string, filter: RegExp): void =>
+      builder.onResolve({ filter }, ({ path, importer }) =>
+        importer.includes(join("node_modules", folder, "lib")) ? { path, namespace } : undefined,
+      );
+    loadOnUse("ws", /^(https|tls|zlib)$/);
+    loadOnUse("commander", /^node:child_process$/);
     builder.onLoad({ filter: /./, namespace }, ({ path }) => ({
-      contents: `module.exports = new Proxy({}, { get: (_, name) => require("node:${path}")[name] })`,
+      contents: `module.exports = new Proxy({}, { get: (_, name) => require("${path}")[name] })`,
     }));
   },
 };
@@ -122,7 +125,7 @@ const ON_NODE: BuildOptions = {
   splitting: true,
   chunkNames: `${PARTS}/[name]-[hash]`,
   external: NATIVE,
-  plugins: [sources("import.meta.url"), required, wsForBun],
+  plugins: [sources("import.meta.url"), loadedOnUse, required, wsForBun],
 };
 /** The oldest that docs/guides/browser.md names. */
 const BROWSERS = ["chrome145", "firefox144", "safari26.2"];

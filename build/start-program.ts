@@ -3,12 +3,15 @@
  * third of a short run. `main.cache` is used only if it is complete and belongs to exactly this program and this
  * Node.js. If it cannot be written, every run compiles.
  */
-import { createHash } from "node:crypto";
-import { readFileSync, renameSync, unlinkSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
-import { dirname } from "node:path";
-import { fileURLToPath } from "node:url";
-import { Script } from "node:vm";
+import type { Script as VmScript } from "node:vm";
+
+// An `import` would read every export of these modules, and so load their lazy parts, such as Web Crypto.
+const { createCipheriv } = process.getBuiltinModule("node:crypto");
+const { readFileSync, renameSync, unlinkSync, writeFileSync } = process.getBuiltinModule("node:fs");
+const { createRequire } = process.getBuiltinModule("node:module");
+const { dirname } = process.getBuiltinModule("node:path");
+const { fileURLToPath } = process.getBuiltinModule("node:url");
+const { Script } = process.getBuiltinModule("node:vm");
 
 interface Program {
   readonly exports: {
@@ -18,7 +21,7 @@ interface Program {
 }
 type Start = (exports: object, require: NodeJS.Require, module: Program, file: string, folder: string) => void;
 
-const DIGEST_BYTES = 32;
+const DIGEST_BYTES = 48;
 const file: string = fileURLToPath(new URL("./main.cjs", import.meta.url));
 const cache: string = fileURLToPath(new URL("./main.cache", import.meta.url));
 const source: Buffer = readFileSync(file);
@@ -28,11 +31,18 @@ const source: Buffer = readFileSync(file);
  * with that version.
  */
 function digestOf(compiled: Buffer): Buffer {
-  return createHash("sha256")
-    .update(`${process.version} ${process.arch} ${process.execPath}\n`)
-    .update(source)
-    .update(compiled)
-    .digest();
+  const node = Buffer.from(`${process.version} ${process.arch} ${process.execPath}`);
+  return Buffer.concat([node, source, compiled].map(checksumOf));
+}
+
+/**
+ * GMAC with a fixed key, which is ten times as fast as SHA-256 on many processors. It need only detect accidents,
+ * because whoever can write the cache can also change the script.
+ */
+function checksumOf(bytes: Buffer): Buffer {
+  const cipher = createCipheriv("aes-256-gcm", Buffer.alloc(32), Buffer.alloc(12)).setAAD(bytes);
+  cipher.final();
+  return cipher.getAuthTag();
 }
 
 function kept(): Buffer | undefined {
@@ -61,7 +71,7 @@ function keep(compiled: Buffer): void {
 
 const cachedData: Buffer | undefined = kept();
 // esbuild writes only ASCII.
-const script: Script = new Script(
+const script: VmScript = new Script(
   `(function (exports, require, module, __filename, __dirname) {${source.toString("latin1")}\n})`,
   {
     filename: file,
