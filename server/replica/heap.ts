@@ -92,8 +92,8 @@ export interface Guarded {
   readonly space: { memoryLow: boolean };
   /** The part of the held bytes that watches and connections take. It does not count towards MEMORY_LOW. */
   readonly lentBytes?: number;
-  /** The cache of values. It gives way to keys, so it does not count towards MEMORY_LOW either. */
-  readonly cache?: { readonly bytes: number; trim(): void };
+  /** The newest values give way to keys, so they do not count towards MEMORY_LOW either. */
+  readonly cache?: { readonly newestBytes: number; trim(): void };
   halt(error: unknown): void;
 }
 
@@ -123,7 +123,7 @@ export class Heap {
   #scaledBytes: number;
   /** The estimate of the live heap from which it follows. */
   #usedBytes = 0;
-  /** The cache of values: now, and at its largest since the last full collection, which frees what it has dropped. */
+  /** The newest values: now, and at their most since the last full collection, which frees those that were dropped. */
   readonly #cached = { bytes: 0, peakBytes: 0 };
 
   /** Without `process`, only the heap is bounded. */
@@ -267,11 +267,11 @@ export class Heap {
   guard(replica: Guarded, heldBytes: number): void {
     this.#keptWhenGuarded = heldBytes - (replica.lentBytes ?? 0);
     this.#checkProcess();
-    this.#cached.peakBytes = Math.max(this.#cached.peakBytes, replica.cache?.bytes ?? 0);
+    this.#cached.peakBytes = Math.max(this.#cached.peakBytes, replica.cache?.newestBytes ?? 0);
     const { low, heapBytes } = this.measure(heldBytes, replica.lentBytes);
     this.#scaleBuffers(heapBytes);
     replica.cache?.trim();
-    this.#cached.bytes = replica.cache?.bytes ?? 0;
+    this.#cached.bytes = replica.cache?.newestBytes ?? 0;
     const idleMs = this.#figures.nowMs() - this.#collectedAtMs;
     if (low && idleMs >= Math.max(COLLECTED_MS_MAX, PAUSE_TIMES * this.#collectionMs)) this.#collect();
     const detail = this.#isCramped ? PROCESS_ALARM : HEAP_ALARM;

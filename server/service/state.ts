@@ -76,7 +76,7 @@ export class ReplicatedState implements NamedEntries {
     return this.#limit.cacheBytesMax ?? VALUE_CACHE_BYTES_MAX;
   }
 
-  get cache(): Pick<ValueCache, "bytes" | "trim"> {
+  get cache(): Pick<ValueCache, "newestBytes" | "trim"> {
     return this.#cache;
   }
 

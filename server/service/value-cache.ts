@@ -107,20 +107,25 @@ export class ValueCache {
   readonly #slabs: (Slab | null)[] = [];
   readonly #freeNumbers: number[] = [];
 
-  /** The limits may change. The tables count towards that of the newest values. */
+  /** The limits may change. The tables count towards that of the newest values, and beyond it towards the other. */
   constructor(limits: { readonly newest: () => number; readonly read: () => number }) {
-    this.#newest = newShelf(NEWEST_SLAB_BYTES, () => Math.min(NEWEST_BYTES_MAX, limits.newest()) - this.#tableBytes);
-    this.#read = newShelf(READ_SLAB_BYTES, limits.read);
+    const leftBytes = (): number => Math.min(NEWEST_BYTES_MAX, limits.newest()) - this.#tableBytes;
+    this.#newest = newShelf(NEWEST_SLAB_BYTES, () => Math.max(0, leftBytes()));
+    this.#read = newShelf(READ_SLAB_BYTES, () => limits.read() + Math.min(0, leftBytes()));
   }
 
   get bytes(): number {
-    return this.#newest.bytes + this.#read.bytes + this.#tableBytes;
+    return this.newestBytes + this.#read.bytes;
+  }
+
+  get newestBytes(): number {
+    return this.#newest.bytes + this.#tableBytes;
   }
 
   /** Whether another of the newest values would displace none. */
   get hasRoom(): boolean {
     const bytesMax = this.#newest.bytesMax();
-    return this.#newest.bytes + Math.min(NEWEST_SLAB_BYTES, bytesMax / SHELF_SLABS_MIN) <= bytesMax;
+    return this.#newest.bytes + Math.min(NEWEST_SLAB_BYTES, bytesMax / SHELF_SLABS_MIN) < bytesMax;
   }
 
   get(name: string): Uint8Array | undefined {
@@ -145,7 +150,7 @@ export class ValueCache {
     return this.#newest.bytes + this.#read.bytes > 0 && this.#remove(name, hashOfName(name));
   }
 
-  /** Frees some of what exceeds the present limits. Call it regularly. */
+  /** Frees some of what exceeds the present limits. Adding values does that too. */
   trim(): void {
     for (const shelf of [this.#newest, this.#read]) this.#dropOldest(shelf, 0);
     for (const table of this.#tables) {
@@ -213,6 +218,7 @@ export class ValueCache {
   #slabWithRoom(shelf: Shelf, size: number): Slab | null {
     const { open } = shelf;
     if (open !== null && open.usedBytes + size <= open.bytes.length) return open;
+    if (shelf.bytes > shelf.bytesMax()) this.trim();
     const bytesMax = shelf.bytesMax();
     if (size > bytesMax / 2) return null;
     const usualBytes = Math.min(shelf.slabBytes, Math.floor(bytesMax / SHELF_SLABS_MIN));

@@ -187,7 +187,7 @@ test("the newest values take a sixteenth of the process's memory, and give it up
 
 test("values that a start has cached, or that are dropped but not collected, do not make a replica low on memory", () => {
   const { fake, outside, heap } = inProcess();
-  const cache = { bytes: 60 * MIB, trim: () => Object.assign(cache, { bytes: heap.newestBytesMax }) };
+  const cache = { newestBytes: 60 * MIB, trim: () => Object.assign(cache, { newestBytes: heap.newestBytesMax }) };
   const replica = { space: { memoryLow: false }, cache, halt: () => expect.unreachable() };
   const lowAfterPeriod = (): boolean => {
     fake.ms += 3_000;
@@ -197,7 +197,7 @@ test("values that a start has cached, or that are dropped but not collected, do 
   fake.live = 630;
   fake.collect();
   outside.mib = 160;
-  expect([lowAfterPeriod(), lowAfterPeriod(), lowAfterPeriod(), cache.bytes]).toEqual([false, false, false, 0]);
+  expect([lowAfterPeriod(), lowAfterPeriod(), lowAfterPeriod(), cache.newestBytes]).toEqual([false, false, false, 0]);
   fake.collect();
   expect(lowAfterPeriod(), "the collection has freed nothing, so the memory was not the cache's").toBe(true);
 });

@@ -86,6 +86,19 @@ test("an oversized value is declined, and removes the value that it replaces", (
   expect(cache.get("a")).toBeUndefined();
 });
 
+test("tiny entries stay within the limit with their tables, also after it has fallen", () => {
+  const limits = { newest: 0, read: MIB };
+  const cache = cacheOf(limits);
+  const bytesAfterAdding = (): number => {
+    for (const name of names(45_000)) cache.set(name, new Uint8Array(1));
+    return cache.bytes;
+  };
+  expect(bytesAfterAdding()).toBeLessThan(1.1 * MIB);
+  limits.read = MIB / 16;
+  expect(bytesAfterAdding()).toBeLessThan(MIB / 8);
+  expect(cache.get("name 44999")).toBeDefined();
+});
+
 test("follows a much lower limit in steps", () => {
   const limits = { newest: 16 * MIB, read: 0 };
   const cache = cacheOf(limits);
