@@ -383,10 +383,10 @@ describe("replica storage on LevelDB", () => {
       const applied = { instance: 1, digest: historyOf({ count: 1 })[0]?.digest ?? "", timestampMs: 1 };
       await storage.state.write({ changes: changesAt(1), applied });
       await storage.close();
-      // The founding of the state and one instance; that of the journal, an instance with a regency, and a group.
+      // One instance; the foundings of both stores, an instance with a regency, and a group.
       const synced = expect.objectContaining({ sync: true });
-      expect(puts.mock.calls.map((call) => (call as unknown[])[2])).toEqual([synced, synced]);
-      expect(batches.mock.calls).toEqual([[synced], [synced], [synced]]);
+      expect(puts.mock.calls.map((call) => (call as unknown[])[2])).toEqual([synced]);
+      expect(batches.mock.calls).toEqual([[synced], [synced], [synced], [synced]]);
     } finally {
       puts.mockRestore();
       batches.mockRestore();

@@ -59,7 +59,7 @@ it("a refused keys-only read of versions loads none of them", () => {
   const large = bytes({ type: "put", key: utf8("k"), value: new Uint8Array(1024 * 1024), ifRevision: null });
   for (const command of [large, large]) service.execute(command, CONTEXT);
   const versions = bytes({ type: "versions", key: utf8("k"), below: 2, limit: 1, keysOnly: true });
-  const loads = vi.spyOn(state.named, "get");
+  const loads = vi.spyOn(state.named as Required<typeof state.named>, "getOlder");
   const results = Array.from({ length: 100 }, () => decodeStoreResult(service.execute(versions, CONTEXT)).type);
   const answered = results.indexOf("refused");
   expect(answered).toBeGreaterThan(0);

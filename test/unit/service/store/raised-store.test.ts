@@ -14,9 +14,9 @@ import { Bench, command, dump, get, only, put, request, resultsOf } from "../fix
 import { batchOf, NOW, statement, upgrade, VIEW } from "../upgrade-fixture.ts";
 
 /** A cluster at level 1. */
-function bench(): Bench {
+function bench(limit: { cacheBytesMax?: number } = {}): Bench {
   const store = new Map([["mlevel", Uint8Array.of(0, 0, 0, 1)]]);
-  const made = new Bench({ view: VIEW, levelNewest: 2, store });
+  const made = new Bench({ view: VIEW, levelNewest: 2, store, ...limit });
   made.batch([], NOW);
   return made;
 }
@@ -204,8 +204,11 @@ describe("the key-value store with revision history", () => {
 
   test("reports STORAGE_DAMAGED if a value is missing from the disk when it is read", () => {
     const at = written();
-    for (const name of names(at, "l")) at.store.delete(name);
-    const read = (): unknown => resultsOf(at.one(request({ sequence: 3, commands: [get("a")] })));
+    // A start without room for values leaves them on the disk.
+    const cold = bench({ cacheBytesMax: 0 });
+    cold.restore(at.store, at.executor.applied);
+    for (const name of names(cold, "l")) cold.store.delete(name);
+    const read = (): unknown => resultsOf(cold.one(request({ sequence: 3, commands: [get("a")] })));
     expect(read).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 });
