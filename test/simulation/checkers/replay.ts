@@ -224,11 +224,21 @@ export class Replay {
   }
 
   #spyOn(inner: RevisedService): RevisedService {
+    const bounds = inner.requestBounds;
+    // Level 12 counts every call of the store during a batch. No replica reads then, but listeners do.
+    let listenersWork = 0;
+    const work = (): number | null => {
+      const counted = bounds?.work() ?? null;
+      return counted === null ? null : counted - listenersWork;
+    };
     return {
       load: (key, value) => inner.load(key, value),
       loadNamed: (name, value) => inner.loadNamed?.(name, value),
       retain: (retention) => inner.retain?.(retention),
-      beginBatch: (batch) => inner.beginBatch?.(batch),
+      beginBatch: (batch) => {
+        listenersWork = 0;
+        inner.beginBatch?.(batch);
+      },
       endBatch: () => {
         // Leases that end here raise the revision, so nobody would see the state that the last command left.
         for (const listener of this.#listeners) listener.before?.(inner);
@@ -241,7 +251,7 @@ export class Replay {
         inner.onClientsRevoked?.(clients);
       },
       ...(inner.joinParties ? { joinParties: inner.joinParties.bind(inner) } : {}),
-      ...(inner.requestBounds ? { requestBounds: inner.requestBounds } : {}),
+      ...(bounds ? { requestBounds: { ...bounds, work } } : {}),
       ...(inner.accessRules ? { accessRules: inner.accessRules } : {}),
       get revision(): number {
         return inner.revision;
@@ -253,7 +263,9 @@ export class Replay {
         return inner.history;
       },
       execute: (command: Uint8Array, context: ExecutionContext): Uint8Array => {
+        const workBefore = bounds?.work() ?? 0;
         for (const listener of this.#listeners) listener.before?.(inner);
+        listenersWork += (bounds?.work() ?? 0) - workBefore;
         const result = inner.execute(command, context);
         const { instance, client } = context;
         const executed = { instance, client, command, result, revision: inner.revision };
