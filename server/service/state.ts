@@ -35,7 +35,7 @@ const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 const CACHED_PER_READ_MAX = 4;
 /** A larger entry is cached only when it is read. Loading it costs little beside sending it. */
 const SMALL_ENTRY_BYTES_MAX = 4 * 1024;
-/** A start caches no more, so that it takes hardly longer. Reads add the rest. */
+/** A start caches no more, because caching prolongs it. Reads add the rest. */
 const LOADED_BYTES_MAX = 64 * 1024 * 1024;
 const VERSION_CODES: readonly number[] = ["k", "l"].map((space) => space.charCodeAt(0));
 
