@@ -4,6 +4,7 @@
  * Invariant: a lookup examines one bucket. If that is full, the table declines the name, so clients that choose
  * colliding names cannot slow it down.
  */
+import { fnv1a } from "../../protocol/base/fnv.ts";
 
 const BUCKET_CELLS = 16;
 const CELLS_MIN = 2 * BUCKET_CELLS;
@@ -15,8 +16,7 @@ export const NO_CELL = -1;
 
 /** FNV-1a with a final mix. Never 0, which marks a free cell. */
 export function hashOfName(name: string): number {
-  let hash = 0x811c9dc5 | 0;
-  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x0100_0193);
+  const hash = fnv1a(name);
   return Math.imul(hash ^ (hash >>> 15), 0x2c1b_3c6d) | 1;
 }
 

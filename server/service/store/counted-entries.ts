@@ -5,6 +5,7 @@
  * Invariant: a name is added only if it does not exist, and replaced or removed only if it exists.
  */
 import { assert } from "../../../protocol/base/errors.ts";
+import { fnv1a } from "../../../protocol/base/fnv.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
 import { CHANGE_CODE, KEY_SPACE } from "./entries.ts";
 
@@ -71,7 +72,7 @@ export class CountedEntries {
     const space = name.charCodeAt(0);
     const tally = space === CHANGE_CODE || space === KEY_CODE ? this.versions : this.#others;
     tally.count += sign;
-    tally.sum = (tally.sum + sign * hashOf(name)) >>> 0;
+    tally.sum = (tally.sum + sign * fnv1a(name)) >>> 0;
   }
 
   get #named(): NamedEntries {
@@ -79,11 +80,4 @@ export class CountedEntries {
     assert(named, "a state of level 2 has all name spaces of the store");
     return named;
   }
-}
-
-/** FNV-1a, as a signed number. */
-function hashOf(name: string): number {
-  let hash = 0x811c9dc5 | 0;
-  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x0100_0193);
-  return hash;
 }
