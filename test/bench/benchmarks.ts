@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: string]> = new Map([
   ["all", ["all.ts", "every figure of docs/performance.md, in under an hour"]],
   ["peers", ["etcd/peers.ts", "throughput, latency, CPU time and memory of both modes beside etcd"]],
-  ["interfaces", ["interfaces/main.ts", "ten tasks through the SDK, kv and kv etcd, each beside etcd"]],
+  ["interfaces", ["interfaces/main.ts", "everyday tasks through the SDK, kv and kv etcd, each beside etcd"]],
   ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
   ["bandwidth", ["etcd/bandwidth.ts", "large writes and recovery on links of limited bandwidth, compared with etcd"]],
   ["etcd-api", ["etcd/etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],

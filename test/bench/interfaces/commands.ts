@@ -36,7 +36,10 @@ export function openKv(program: string, cluster: string): Interface {
       release: (input) =>
         together(input.contenders, () => {
           const value = `"${entryOf(input)}"`;
-          return kv(["txn"], `increment elm\nput elm/${crypto.randomUUID()} ${value}\nappend releases/ ${value}\n`);
+          return kv(
+            ["txn"],
+            `increment pkg/elm\nput pkg/elm/${crypto.randomUUID()} ${value}\nappend releases/ ${value}\n`,
+          );
         }),
       import: (input) => kv(["import", "-"], copiesOf(input).map(record).join("")),
       export: async ({ prefix, pairs }) => assert(linesOf(await kv(["export", "--prefix", prefix])) >= pairs.length),

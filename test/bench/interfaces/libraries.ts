@@ -34,10 +34,10 @@ export async function openSdk(dist: string, cluster: string): Promise<Interface>
       append: (input) => together(input.contenders, () => kv.append("log/", entryOf(input))),
       release: (input) =>
         together(input.contenders, () => {
-          const stored = op.put(`elm/${crypto.randomUUID()}`, entryOf(input));
+          const stored = op.put(`pkg/elm/${crypto.randomUUID()}`, entryOf(input));
           return kv
             .txn()
-            .do(op.increment("elm"), stored, op.append("releases/", entryOf(input)))
+            .do(op.increment("pkg/elm"), stored, op.append("releases/", entryOf(input)))
             .commit();
         }),
       import: (input) =>

@@ -1,5 +1,5 @@
 /**
- * Thirteen tasks with small and large inputs, through each interface of four replicas, beside three etcd members. A
+ * Fourteen tasks with small and large inputs, through each interface of four replicas, beside three etcd members. A
  * cell has the median milliseconds of Quorate and of etcd, and their ratio.
  *
  *   npm run bench -- interfaces --etcd FILE
@@ -9,7 +9,7 @@
  *   KV ETCD  etcd3 on kv etcd, beside etcd3 on etcd. An export uses etcdctl on both
  *
  * A release is one transaction that counts it, stores it and logs it. For that, an increment and an append, etcd and
- * `kv etcd` need a loop of compare-and-swaps.
+ * `kv etcd` need a loop of compare-and-swaps. To publish is to release under the rules of a registry, which etcd lacks.
  *
  * etcdctl has no import, so kv's is compared with etcd3's. A library exports by listing. Restore and restart need no
  * interface; they are the rows of `scale`. tasks.ts has the sizes.
@@ -17,8 +17,8 @@
  *   --etcd FILE       its folder must have etcdctl and etcdutl
  *   --against FOLDER  compares with this built checkout instead of etcd
  *   --rounds 3        in each, the systems take turns. A task repeats for --seconds 0.5, after as long a warm-up
- *   --tasks A,B       of get, put, transaction, list, watch, lock, export, increment, append, release, import, restore,
- *                     restart
+ *   --tasks A,B       of get, put, transaction, list, watch, lock, export, increment, append, release, import, publish,
+ *                     restore, restart
  *   --sizes A,B       of small, large
  */
 import { mkdtempSync, rmSync } from "node:fs";
@@ -61,9 +61,11 @@ interface Subject {
   system(place: Place): System;
   /** One for each column. */
   open(running: Running): Promise<Interface[]>;
+  setRules?(running: Running): Promise<void>;
 }
 
 interface Prepared {
+  readonly subject: Subject;
   readonly running: Running;
   readonly interfaces: readonly Interface[];
   readonly input: Input;
@@ -84,6 +86,11 @@ function quorateOf(dist: string): Subject {
         .line((line) => /^ready /.test(line), WAIT_MS_MAX);
       const url = ready.slice("ready ".length);
       return [await openSdk(dist, cluster), openKv(kv, cluster), withTasks(openEtcd3(url), exporting(url))];
+    },
+    async setRules({ folder, processes }) {
+      const set = [join(dist, "cli/main.js"), "--cluster", join(folder, "cluster.json"), "rule", "set", "--yes"];
+      await processes.run(process.execPath, [...set, "pkg/", "append", "--per-folder"]);
+      await processes.run(process.execPath, [...set, "releases/", "append", "--numbered"]);
     },
   };
 }
@@ -143,14 +150,16 @@ async function timeServers(task: (typeof SERVER_TASKS)[number], { running }: Pre
 
 async function measureSize(name: string, both: readonly Prepared[]): Promise<string[][]> {
   const rows: string[][] = [];
-  for (const task of selected([...CLIENT_TASKS, ...SERVER_TASKS], (each) => each, options.tasks)) {
+  for (const task of selected([...CLIENT_TASKS, "publish" as const, ...SERVER_TASKS], (each) => each, options.tasks)) {
     const cells: string[] = [];
     if (task === "restore" || task === "restart") {
       cells.push("", await compare(both, (each) => timeServers(task, each)), "");
     } else {
+      if (task === "publish") for (const { subject, running } of both) await subject.setRules?.(running);
+      const called = task === "publish" ? "release" : task;
       for (const at of COLUMNS.keys()) {
-        const call = ({ interfaces, input }: Prepared) => interfaces[at]?.tasks[task]?.(input) as Promise<unknown>;
-        const isOffered = both[0]?.interfaces[at]?.tasks[task] !== undefined;
+        const call = ({ interfaces, input }: Prepared) => interfaces[at]?.tasks[called]?.(input) as Promise<unknown>;
+        const isOffered = both[0]?.interfaces[at]?.tasks[called] !== undefined;
         cells.push(isOffered ? await compare(both, (each) => time(() => call(each))) : "");
       }
     }
@@ -170,7 +179,7 @@ function withPrepared<T>(
   const folder = join(mkdtempSync(join(place.scratch, "system-")), "cluster");
   const plan = { ...place.size, rate: 0, folder, logs: dirname(folder), port: options.port + 50 * rest.length };
   return whileRunning(subject.system, plan, async (running) => {
-    const own = { running, input: await load(running, place.size), interfaces: await subject.open(running) };
+    const own = { subject, running, input: await load(running, place.size), interfaces: await subject.open(running) };
     try {
       return await withPrepared(rest, place, (others) => use([own, ...others]));
     } finally {

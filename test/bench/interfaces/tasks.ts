@@ -87,6 +87,6 @@ export function swappingTasks({ read, swap }: Swapping): Tasks {
   return {
     increment: task("swapped/counter", []),
     append: task("swapped/last", ["swapped/log/"]),
-    release: task("swapped/elm", ["swapped/elm/", "swapped/releases/"]),
+    release: task("pkg/swapped", ["pkg/swapped/", "swapped/releases/"]),
   };
 }
