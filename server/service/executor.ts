@@ -254,7 +254,8 @@ export class Executor {
 
   /** The service sees neither RESOLVEs nor statements. */
   #beginBatch({ instance, timestampMs, elapsedMs, requests }: Batch): void {
-    const { cluster, service } = this.#parts;
+    const { cluster, service, state } = this.#parts;
+    state.beginBatch(requests.reduce((sum, { commands }) => sum + commands.length, 0));
     if (!service.beginBatch) return;
     const ordered = requests.filter(({ kind }) => kind === "ordered");
     service.beginBatch({ instance, timestampMs, elapsedMs, cluster, requests: ordered });

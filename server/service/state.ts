@@ -37,6 +37,8 @@ const CACHED_PER_READ_MAX = 4;
 const SMALL_ENTRY_BYTES_MAX = 4 * 1024;
 /** A start caches no more, because caching prolongs it. Reads add the rest. */
 const LOADED_BYTES_MAX = 64 * 1024 * 1024;
+/** A larger batch means that writers wait for the processor, and caching their values would cost them a tenth of it. */
+const CACHED_BATCH_COMMANDS_MAX = 32;
 const VERSION_CODES: readonly number[] = ["k", "l"].map((space) => space.charCodeAt(0));
 
 /** A null value deletes the key. */
@@ -59,6 +61,7 @@ export class ReplicatedState implements NamedEntries {
   readonly #inFlight: Map<string, Uint8Array | null>[] = [];
   readonly #arena = new Arena();
   #cachedLeft = Number.POSITIVE_INFINITY;
+  #cachesWrites = true;
 
   /** Accumulates the cost of accesses, in `REQUEST_COST` units, whether cached or not. The caller resets it. */
   accessCost = 0;
@@ -144,11 +147,15 @@ export class ReplicatedState implements NamedEntries {
     }
   }
 
+  beginBatch(commands: number): void {
+    this.#cachesWrites = commands <= CACHED_BATCH_COMMANDS_MAX;
+  }
+
   set(key: string, value: Uint8Array): void {
     this.accessCost += CHANGE_COST + value.length / BYTES_PER_COST;
     // Not the cache's copy, which would keep its whole slab alive while the disk is slow.
     this.#current.set(key, this.#arena.copy(value));
-    if (this.#isSmallVersion(key, value)) this.#cache.setNewest(key, value);
+    if (this.#cachesWrites && this.#isSmallVersion(key, value)) this.#cache.setNewest(key, value);
     // Other entries only replace cached ones, because many are written and never read.
     else if (this.#cache.delete(key)) this.#cache.set(key, value);
   }

@@ -96,3 +96,24 @@ test("a list reads nothing from the disk after writes or a start, but an old ver
   replica.restart();
   expect(reads()).toEqual([0, 3]);
 });
+
+test("a large batch leaves its values to the first list", () => {
+  setMemosVerified(false);
+  const replica = replicaWith(1_000_000);
+  replica.run("alice", put("k0", "old"));
+  const keys = Array.from({ length: 33 }, (_, at) => `k${at}`);
+  replica.batch(
+    keys.map((key) => replica.requestBy("alice", put(key, "new"))),
+    replica.nowMs,
+  );
+  flush(replica);
+  const list = () => {
+    using reading = vi.spyOn(replica.store, "get");
+    const { result = [] } = replica.executor.query(unordered(rangeAt("k", null))) ?? {};
+    return { reads: reading.mock.calls.length, values: Buffer.from(result).toString().match(/new/g)?.length };
+  };
+  expect([list(), list()]).toEqual([
+    { reads: 33, values: 33 },
+    { reads: 0, values: 33 },
+  ]);
+});
