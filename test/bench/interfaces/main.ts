@@ -27,6 +27,7 @@ import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { median } from "../../../cli/bench/report.ts";
 import { tableText } from "../../../cli/terminal/text.ts";
+import { connect } from "../../../client/index.ts";
 import { HOST } from "../../support/ports.ts";
 import { run } from "../../support/programs.ts";
 import { findEtcd } from "../etcd/etcd-cluster.ts";
@@ -88,9 +89,13 @@ function quorateOf(dist: string): Subject {
       return [await openSdk(dist, cluster), openKv(kv, cluster), withTasks(openEtcd3(url), exporting(url))];
     },
     async setRules({ folder, processes }) {
-      const set = [join(dist, "cli/main.js"), "--cluster", join(folder, "cluster.json"), "rule", "set", "--yes"];
-      await processes.run(process.execPath, [...set, "pkg/", "append", "--per-folder"]);
-      await processes.run(process.execPath, [...set, "releases/", "append", "--numbered"]);
+      const before = [join(dist, "cli/main.js"), "--cluster", join(folder, "cluster.json")];
+      const kv = (...args: string[]) => processes.run(process.execPath, [...before, ...args, "--yes"]);
+      // Only a party's clients write under these rules.
+      await using client = await connect({ cluster: join(folder, "cluster.json") });
+      await kv("name", "set", `${join(folder, "admin.key")}=alice`, `${client.clientId}=alice`);
+      await kv("rule", "set", "pkg/", "append", "--per-folder");
+      await kv("rule", "set", "releases/", "append", "--numbered");
     },
   };
 }
