@@ -136,7 +136,7 @@ test.skipIf(isSkipped)(
     await expect.poll(() => node.pods.length).toBe(before + 4);
     for (const pod of node.pods.slice(before)) {
       await expect.poll(() => pod.container?.program.stdout).toContain("waiting for the snapshot");
-      const giving = node.exec(pod, ["sh", "-c", documented("kubectl exec").split("'")[1] ?? ""]);
+      const giving = node.exec(pod, ["sh", "-c", documented("-c prepare").split("'")[1] ?? ""]);
       giving.program.input(readFileSync(join(folder, "backup.qsnap")));
       expect(await giving.ended()).toMatchObject({ code: 0 });
     }
