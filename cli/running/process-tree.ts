@@ -1,6 +1,6 @@
 /**
- * Finds and terminates a COMMAND with all its processes (docs/guides/command-line.md): its descendants, its process
- * group if it has its own, and on Linux all processes that have inherited its mark in their environment.
+ * Finds and terminates a COMMAND with all its processes (docs/reference/command-line-details.md): its descendants, its
+ * process group if it has its own, and on Linux all processes that have inherited its mark in their environment.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";

@@ -1,5 +1,5 @@
 /**
- * The meaning of the keys of a deployed configuration file (docs/guides/configuration.md, "How types are kept").
+ * The meaning of the keys of a deployed configuration file (docs/reference/deploys.md, "How types are kept").
  *
  * Each value is plain text. In a folder that has the key `TYPES_NAME`, text that JSON reads as a boolean, a number,
  * null, a list or an empty object has that type, unless that key lists the setting as text.

@@ -35,7 +35,7 @@ test.skipIf(process.platform !== "linux")(
     copyFileSync(join(alice.home, "q/cluster.json"), join(ci.home, "q/cluster.json"));
     renameSync(join(alice.home, "ci.key"), join(ci.home, "ci.key"));
     await reader.through("kv restore settings.yaml --prefix config/ --propose");
-    const program = await startProgram(dave.home, blocksOf(GUIDE, "ts")[0] ?? "");
+    const program = await startProgram(dave.home, (blocksOf(GUIDE, "ts")[0] ?? "").replace(".kv/", "q/"));
     await program.line((line) => line === "no valid settings", 60_000);
     await reader.through("kv restore settings.yaml --prefix config/ --dry-run");
     expect(reader.left).toBe(0);
