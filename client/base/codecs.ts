@@ -4,7 +4,7 @@ import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/ba
 import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { optionsOf, Signature } from "./entrance.ts";
 import { findDropped, findLoss } from "./json-loss.ts";
-import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
+import { parseJson, stringifyJson, validateJson, withStoredDigits } from "./json-numbers.ts";
 import { FLAG, kind, orNone } from "./kinds.ts";
 import { sameValue } from "./same-value.ts";
 
@@ -119,15 +119,8 @@ export function json<T>(
     return result.value;
   };
   const isStrict = options?.checkRoundTrip !== false;
-  const read = (text: string): T => {
-    const exact = parsed(text, schema !== undefined);
-    try {
-      return checked(exact, "DECODE_FAILED");
-    } catch {
-      // The schema may expect a large number, and not a bigint.
-      return checked(parsed(text), "DECODE_FAILED");
-    }
-  };
+  const read = (text: string): T =>
+    schema ? validateJson(text, parsed, (value) => checked(value, "DECODE_FAILED")) : (parsed(text) as T);
   const encode = (value: T, stored?: string): Uint8Array => {
     const kept = checked(value, "INVALID_ARGUMENT");
     const text = jsonOf(kept, stored);
@@ -175,9 +168,9 @@ export function forRewriting<T>(codec: Codec<T>): Codec<T> {
   return (rewriting.get(codec)?.() as Codec<T> | undefined) ?? codec;
 }
 
-function parsed(text: string, alwaysBigint = false): unknown {
+function parsed(...given: Parameters<typeof parseJson>): unknown {
   try {
-    return parseJson(text, alwaysBigint);
+    return parseJson(...given);
   } catch (cause) {
     throw new QuorateError("DECODE_FAILED", "the value is not JSON; read it with kv.withCodec(bytes)", {}, cause);
   }

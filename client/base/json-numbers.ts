@@ -13,16 +13,44 @@ const Json = JSON as unknown as {
 };
 
 /**
- * An integer beyond 2^53 becomes a bigint. Without `always`, one that a number prints with the same digits stays a
- * number, so that a program reads the numbers that it has written.
+ * An integer beyond 2^53 becomes a bigint, unless it is *ambiguous*: a number prints it with the same digits, so the
+ * program may have written it as one. `ambiguous` converts such an integer.
  */
-export function parseJson(text: string, always = false): unknown {
+export function parseJson(text: string, ambiguous: (digits: string) => number | bigint = Number): unknown {
   // A reviver is several times slower.
   if (!/(?<![\d.])(?:\d{17}|9\d{15})/.test(text)) return JSON.parse(text);
   return Json.parse(text, (_, value, { source }) => {
     if (typeof value !== "number" || Number.isSafeInteger(value) || !/^-?\d+$/.test(source)) return value;
-    return always || source !== `${value}` ? BigInt(source) : value;
+    return source === `${value}` ? ambiguous(source) : BigInt(source);
   });
+}
+
+/**
+ * Gives `validate` the ambiguous integers as bigints or as numbers, whichever keeps more of them in its result. That it
+ * accepts bigints says too little: a schema with a fallback, such as `z.number().catch(0)`, accepts and replaces them.
+ * @throws what `parse` or `validate` throws for the numbers
+ */
+export function validateJson<T>(text: string, parse: typeof parseJson, validate: (value: unknown) => T): T {
+  const integers: string[] = [];
+  const withNumbers = parse(text, (digits) => {
+    integers.push(digits);
+    return Number(digits);
+  });
+  if (integers.length === 0) return validate(withNumbers);
+  const read = (value: unknown): { readonly result: T; readonly kept: number } | null => {
+    try {
+      const result = validate(value);
+      const shown = new Set(stringifyJson(result)?.match(/-?\d{16,}/g));
+      return { result, kept: integers.filter((digits) => shown.has(digits)).length };
+    } catch {
+      return null;
+    }
+  };
+  const exact = read(parse(text, BigInt));
+  if (exact === null) return validate(withNumbers);
+  if (exact.kept === integers.length) return exact.result;
+  const rounded = read(withNumbers);
+  return rounded !== null && rounded.kept >= exact.kept ? rounded.result : exact.result;
 }
 
 /** Writes a bigint as an integer. */

@@ -31,6 +31,31 @@ test("a schema gets a large integer exactly, or as a number if it wants one and 
   expect(read('{"address":"a","ns":1799458800123456789}', address)).toEqual({ address: "a" });
 });
 
+test("a schema with a fallback reads, writes and keeps a large number that JavaScript has written", () => {
+  const value = { ns: 1799458800123456800, count: 1 };
+  const text = JSON.stringify(value);
+  const count = z.number();
+  for (const schema of [
+    z.object({ ns: z.number().catch(0), count }),
+    z.object({ ns: z.number(), count }).catch({ ns: 0, count: 0 }),
+    z.object({ ns: z.preprocess((ns) => (typeof ns === "number" ? ns : 0), z.number()), count }),
+  ]) {
+    const codec = json<typeof value>(schema);
+    expect(read(text, codec)).toEqual(value);
+    expect(utf8.decode(codec.encode(value))).toBe(text);
+    expect(rewritten(text, (old) => ({ ...old, count: 2 }), codec)).toBe('{"ns":1799458800123456800,"count":2}');
+  }
+});
+
+test.each<[string, z.ZodType, unknown]>([
+  ["a bigint with a fallback", z.bigint().catch(0n), -1799458800123456800n],
+  ["a bigint that becomes text", z.coerce.bigint().transform(String), "-1799458800123456800"],
+  ["any value", z.unknown(), -1799458800123456800n],
+  ["a number that is converted", z.number().transform(Math.sign).catch(0), -1],
+])("a schema for %s gets a large integer in the form that it wants", (_, schema, expected) => {
+  expect(read("-1799458800123456800", json(schema))).toBe(expected);
+});
+
 test("update and transact keep the digits of the numbers that they do not change", async () => {
   const { clock, kv } = await connectedToService();
   const numbers = "12345678.12345678901234567890123,9007199254740993.0,9007199254740993,1e-400,1e400,-1E500,1.0,1,-0";
