@@ -454,7 +454,7 @@ function bounds(): Record<string, string> {
     ["value, in bytes", limits.VALUE_BYTES_MAX],
     ["request, in bytes", limits.REQUEST_BYTES_MAX],
     ["commands in a request", limits.REQUEST_COMMANDS_MAX],
-    ["frame from a replica, in bytes", limits.FRAME_BYTES_MAX],
+    ["WebSocket message from a replica, in bytes", limits.FRAME_BYTES_MAX],
     ["ordered sequence numbers from `ackedBelow` on", limits.SESSION_WINDOW],
     ["handshake, in ms", limits.HANDSHAKE_MS_MAX],
     ["silence, in ms; the answer to the replica's WebSocket ping ends it", limits.IDLE_CONNECTION_MS_MAX],
