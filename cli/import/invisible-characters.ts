@@ -30,9 +30,13 @@ export function isPaddedAscii(text: string): boolean {
   return rest !== text && /^[ -~]*$/.test(rest) && text.includes(rest);
 }
 
-/** For JSON or YAML text that has such characters only inside double quotes. */
+/**
+ * For JSON or YAML text that has such characters only inside double quotes. A line in which all of them show stays
+ * readable. In another line all are escaped, because a joiner no longer shows after an escape.
+ */
 export function escapeInvisible(text: string): string {
-  return text.replace(INVISIBLE, escapedUnits);
+  if (text.search(INVISIBLE) < 0) return text;
+  return text.replace(/[^\n]+/g, (line) => (findInvisible(line) ? line.replace(INVISIBLE, escapedUnits) : line));
 }
 
 /** The name is `text` from `start` to `end`, with its quotes and escapes. @throws LineError */

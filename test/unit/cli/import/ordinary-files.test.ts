@@ -140,6 +140,17 @@ describe("an invisible character", () => {
     await kv("import -", JSON.stringify({ key: "p/a\u200b\u{e0041}", value: "x" }));
     expect(parse("json", (await kv("export --prefix p/ --format json")).out)).toEqual({ "a\u200b\u{e0041}": "x" });
   });
+
+  test("that shows in an emoji or a Persian word is exported as it is", async () => {
+    const { kv } = newCluster();
+    const [heart, word, hidden] = ["\u2764\ufe0f", "\u0645\u06cc\u200c\u0631\u0648\u062f", "a\ufe0f\u200cb"];
+    const settings = { [word]: heart, [hidden]: "x" };
+    for (const [name, value] of Object.entries(settings))
+      await kv("import -", JSON.stringify({ key: `p/${name}`, value }));
+    const { out } = await kv("export --prefix p/ --format yaml");
+    expect(out).toContain(`"${word}": "${heart}"`);
+    expect(parse("yaml", out)).toEqual(settings);
+  });
 });
 
 test("a small file cannot have long names for very many objects", () => {
