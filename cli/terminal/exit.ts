@@ -3,7 +3,7 @@
  * if it has one, and never a stack trace.
  */
 import { CommanderError } from "commander";
-import { ASK_OUTCOME } from "../../client/base/errors.ts";
+import { ASK_OUTCOME, MEANS_ABSENT } from "../../client/base/errors.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { hasSecretKey, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { rightWord } from "./habits.ts";
@@ -132,7 +132,9 @@ export function endingOf(error: unknown, verb: string | null): Ending {
 
 /** The message with its code. Advice about SDK calls is replaced with advice for `kv`. */
 function textOf({ message, code }: QuorateError): string {
-  const text = message.replace(ASK_OUTCOME, "the write may still take effect: read the key before writing again");
+  const text = message
+    .replace(ASK_OUTCOME, "the write may still take effect: read the key before writing again")
+    .replace(MEANS_ABSENT, "");
   return text.includes(code) ? text : `${text} [${code}]`;
 }
 

@@ -31,6 +31,9 @@ export class ConflictError extends QuorateError {
 }
 recognizeAcrossCopies(ConflictError, "ConflictError");
 
+/** The hint in the ConflictError of a write that needs an absent key. The CLI, which has other options, omits it. */
+export const MEANS_ABSENT = "ifAbsent, and an ifRevision that is undefined or 0n, mean that ";
+
 /** The advice in an UnknownOutcomeError's message. The CLI replaces it with its own. */
 export const ASK_OUTCOME = "call outcome(error.requestId) before writing again";
 

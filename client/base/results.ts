@@ -13,7 +13,7 @@ import {
   type StoreResult,
   type StoreResultOf,
 } from "../../protocol/store/store-commands.ts";
-import { ConflictError } from "./errors.ts";
+import { ConflictError, MEANS_ABSENT } from "./errors.ts";
 import type { Deleted, Swap, Written } from "./kv-types.ts";
 
 /** The refusal codes that are passed through. Any other code is reported as REFUSED. */
@@ -102,7 +102,7 @@ export function expected<T extends StoreResult["type"]>(type: T): (result: Store
 /** An undefined `ifRevision` may have been meant as no condition, so the message says what it means. */
 function conflictOf({ modRevision }: StoreResultOf<"conflict">, command?: StoreCommand): ConflictError {
   if (!command || !("ifRevision" in command) || command.ifRevision !== 0) return new ConflictError(BigInt(modRevision));
-  const why = `ifAbsent, and an ifRevision that is undefined or 0n, mean that the key must not exist`;
+  const why = `${MEANS_ABSENT}the key must not exist`;
   return new ConflictError(BigInt(modRevision), `the condition failed: ${why}, but it is at revision ${modRevision}`);
 }
 

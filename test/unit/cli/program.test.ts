@@ -6,6 +6,8 @@ import { describe, expect, test } from "vitest";
 import { buildProgram } from "../../../cli/program.ts";
 import { endingOf } from "../../../cli/terminal/exit.ts";
 import { ASK_OUTCOME, UnknownOutcomeError } from "../../../client/base/errors.ts";
+import { writtenOf } from "../../../client/base/results.ts";
+import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../../protocol/base/errors.ts";
 import { allCommands } from "../../support/all-commands.ts";
 import { folderPerTest, kv, testIo } from "./streams.ts";
@@ -376,6 +378,15 @@ describe("kv's error reporting", () => {
     expect(endingOf(error, "put")).toEqual({
       exitCode: 3,
       line: "kv: timed out; the write may still take effect: read the key before writing again [UNKNOWN_OUTCOME]",
+    });
+  });
+
+  test("names no option of the SDK when --if-absent finds the key", async () => {
+    const put = { type: "put", key: EMPTY, value: EMPTY, ifRevision: 0 } as const;
+    const error = await Promise.try(() => writtenOf({ type: "conflict", modRevision: 7 }, put)).catch((each) => each);
+    expect(endingOf(error, "put")).toEqual({
+      exitCode: 4,
+      line: "kv: the condition failed: the key must not exist, but it is at revision 7 [CONFLICT]",
     });
   });
 
