@@ -23,6 +23,7 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
 /** Names a wrong argument, but shows no text or bytes, which may be a secret. */
 export function kindOf(value: unknown): string {
   if (value === undefined || value === null || typeof value === "number") return `${value}`;
+  if (typeof value === "bigint") return `${value}n`;
   return `a value of type ${typeof value === "object" ? Object.prototype.toString.call(value).slice(8, -1) : typeof value}`;
 }
 
@@ -54,7 +55,10 @@ export function orNone(other: Kind): Kind {
 
 /** For an object of options that may be empty, but not be left out. */
 export function given(options: Kind): Kind {
-  return (value, name, call) => options(value || null, name, call);
+  return (value, name, call) => {
+    if (!value) throw wrong(call, name, "an object", value);
+    return options(value, name, call);
+  };
 }
 
 /** An object of which only its owner knows what a copy would need, such as a codec. */

@@ -153,7 +153,7 @@ test.each(Object.entries(METHODS))(
       }
     }
     for (const [wrong, kind] of [
-      [7n, "a value of type bigint"],
+      [7n, "7n"],
       [60, "60"],
       [["k"], "a value of type Array"],
       [Promise.resolve({}), "a value of type Promise"],
@@ -262,6 +262,8 @@ test.each<[string, (kv: Kv<string>) => unknown]>([
   ["namespace() takes no further argument", (kv) => methodOf(kv, "namespace")("tenants/", 7)],
   ["expects true or false for reverse", (kv) => kv.page({ reverse: "false" as never })],
   ['or "local" for consistency', (kv) => kv.get("a", { consistency: "serializable" as never })],
+  ["expects a bigint of at least 1n for fromRevision, not 0n", (kv) => kv.watch({ fromRevision: 0n })],
+  ["op.page() expects an object for options, not undefined", () => methodOf(op, "page")()],
   ["getMany() expects an array", (kv) => kv.getMany(new Set("a") as never)],
   ["txn() takes no further argument", (kv) => methodOf(kv, "txn")(compare("k").missing())],
   ["cas() takes no further argument", (kv) => methodOf(kv, "cas")("k", { expect: 0n, value: "v" }, { ttl: 60 })],
