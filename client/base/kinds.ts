@@ -79,7 +79,11 @@ export const TEXT: Kind = kind("a string", isText);
 export const BYTES: Kind = kind("a Uint8Array", isBytes, ownCopy);
 export const KEY: Kind = kind("a string or a Uint8Array", (value) => isText(value) || isBytes(value), ownCopy);
 export const FUNCTION: Kind = kind("a function", (value) => typeof value === "function");
-export const OBJECT: Kind = kind("an object", isRecord);
+/** Not copied, so it may also be a module, or an instance of a class that has its own `Symbol.toStringTag`. */
+export const OBJECT: Kind = kind(
+  "an object",
+  (value) => typeof value === "object" && value !== null && !(Symbol.iterator in value) && !("then" in value),
+);
 export const DATA: Kind = kind("an object", isRecord, ownCopy);
 const pathOrData = (expected: string): Kind => kind(expected, (value) => isText(value) || isRecord(value), ownCopy);
 export const PATH_OR_DATA: Kind = pathOrData("a string or an object");

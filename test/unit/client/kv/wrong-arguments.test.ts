@@ -5,6 +5,7 @@ import { Governance } from "../../../../admin/governance.ts";
 import { type JointChange, jointStep } from "../../../../admin/route/joint-steps.ts";
 import { CHANGE } from "../../../../admin/signatures.ts";
 import { bytes, compare, json, type Kv, op, optionsFromEnvironment } from "../../../../client/index.ts";
+import { KV_OPTIONS } from "../../../../client/open.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
@@ -475,6 +476,14 @@ test("an operation keeps the numbers and dates that it was given", () => {
   const operation = op.put("key", value);
   value.numbers[0] = value.at.setTime(2);
   expect(operation).toMatchObject({ value: { numbers: Float32Array.of(1), at: new Date(1) } });
+});
+
+test("a module may implement the views or the transport of a connection, but a promise of one may not", () => {
+  const module = { [Symbol.toStringTag]: "Module" };
+  for (const name of ["views", "transport"] as const) {
+    expect(KV_OPTIONS[name](module, name, "connect")).toBe(module);
+    expect(() => KV_OPTIONS[name](Promise.resolve(module), name, "connect")).toThrow("expects an object");
+  }
 });
 
 test("a variable that is undefined does not select the default key", () => {
