@@ -225,7 +225,7 @@ async function haltOnBatch(machines: readonly Machine[], admin: Machine): Promis
 
 /** The disks of `quorum` are restored from older copies, so that only `witness` has the first history. */
 async function handleHistories(quorum: readonly Machine[], witness: Machine, admin: Machine): Promise<void> {
-  const says = (start: string) => recovery("Handle different histories", start);
+  const says = (start: string) => recovery("If the alarm says that the replica has stopped executing", start);
   const status = async () => (await admin.run("kv status -o json --timeout 5s")).stdout;
   const all = [...quorum, witness];
   await stopAndCopyData(all, "older");
@@ -254,7 +254,7 @@ async function handleHistories(quorum: readonly Machine[], witness: Machine, adm
   await eventually(async () => expect(await status()).toMatch(/OTHER_HISTORY.*previous data is in aside/));
   await admin.seesVoters(all.length);
   const stores = [...new Set((await status()).match(/aside\/(journal|state)-\d+/g))].join(" ");
-  const [, note] = /delete `(.+?)`/.exec(sectionOf(RECOVERY, "Handle different histories")) ?? [];
+  const [, note] = /delete `(.+?)`/.exec(sectionOf(RECOVERY, "If the alarm names stores in `aside/`")) ?? [];
   await witness.type(`cd ${witness.directory} && rm ${note} && cd data && rm -r ${stores}`);
   await eventually(async () => expect(await status()).not.toContain("OTHER_HISTORY"));
   await quorum.at(-1)?.stop();
@@ -314,7 +314,7 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     await m6.type("rm -r replica-4");
     await prepare(m6, admin, { options });
     await admit(m6, admin);
-    await admin.type(members("Add a replica", "kv view set-f"));
+    await admin.type(members("Tolerate more faults", "kv view set-f"));
     await admit(m7, admin, { heading });
     await moved.retires();
     await admin.type(members("Remove a replica", "kv view"), 4);
@@ -343,7 +343,7 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
   test("a single owner moves ports, and recovers from a halt on a batch and from different histories", async () => {
     const { at, founders, m4, admin } = await createOwnedCluster();
     const { port } = at(9);
-    const ports = members("Move a replica", "kv view set-address 2 --client-port");
+    const ports = members("Change the ports of a replica", "kv view set-address 2 --client-port");
     await admin.type(ports.replace(/\b800(\d)/g, (_, last) => `${port + Number(last)}`));
     await admin.seesVoters(5);
     // A rotation awaits its last signature, and its key is lost with the disk.
