@@ -91,8 +91,8 @@ export class Compaction {
    * The first revision that clients can both read and watch. It is created if the store has not reached it, so an empty
    * cluster has revision 1, as in etcd.
    */
-  async firstRevision(): Promise<number> {
-    const { oldest, revision } = await this.#store.history();
+  async firstRevision(options: ReadOptions = {}): Promise<number> {
+    const { oldest, revision } = await this.#store.history(options);
     if (revision === oldest && this.#store.revision === oldest) {
       this.#filling ??= this.#fill().finally(() => {
         this.#filling = null;

@@ -13,7 +13,7 @@ import { type Bounds, boundsOf } from "./key-range.ts";
 import type { Header, KeyRange, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
-import type { Store } from "./store.ts";
+import type { CallOptions, Store } from "./store.ts";
 import type { WatchSlot } from "./watch-connections.ts";
 import { type WatchedChange, Watcher } from "./watcher.ts";
 
@@ -130,15 +130,18 @@ class Watches {
     };
   }
 
+  /** A watch waits through an outage, so every read for it must. Clients that do not want this send `hasleader`. */
+  get #noTimeout(): CallOptions {
+    return { signal: this.#call.signal, timeoutMs: Number.POSITIVE_INFINITY };
+  }
+
   async #beginOf(request: CreateRequest): Promise<Beginning> {
     // An empty key means the first possible key.
     const bounds = boundsOf(request.key.length > 0 ? request : { key: Uint8Array.of(0), range_end: request.range_end });
     if (bounds.to && Buffer.compare(bounds.from, bounds.to) >= 0) throw new Error("mvcc: watcher range is empty");
     const start = numberOf(request.start_revision);
     if (start < 0) throw compacted();
-    // A watch waits through an outage. Clients that do not want this send `hasleader`.
-    const noTimeout = { signal: this.#call.signal, timeoutMs: Number.POSITIVE_INFINITY };
-    const newest = await this.#store.newestRevision(bounds, noTimeout);
+    const newest = await this.#store.newestRevision(bounds, this.#noTimeout);
     return { bounds, after: start > 0 ? start - 1 : newest, place: await this.#store.watches.take() };
   }
 
@@ -208,7 +211,7 @@ class Watches {
   }
 
   async #endCompacted(watcher: Watcher): Promise<void> {
-    const compact_revision = await this.#store.compaction.firstRevision();
+    const compact_revision = await this.#store.compaction.firstRevision(this.#noTimeout);
     await this.#end(watcher, { compact_revision, cancel_reason: compacted().details });
   }
 
@@ -239,7 +242,7 @@ class Watches {
     if (this.#asksForProgress || !first) return;
     this.#asksForProgress = true;
     try {
-      const newest = (await this.#store.history()).revision;
+      const newest = (await this.#store.history(this.#noTimeout)).revision;
       const watchers = [...this.#watchers.values()];
       // A watch that begins at a future revision has no progress yet, so there is no response.
       if (watchers.some(({ position }) => position > this.#store.revision)) return;

@@ -1,5 +1,6 @@
 /** The etcd Watch service (docs/reference/etcd.md), over the real key-value service. */
 import { expect, test } from "vitest";
+import { connectedToService } from "../../client/real-store.ts";
 import { type Answer, type ApiServer, base64, type Stream, startApiServer } from "./fixture.ts";
 
 const ALL = { key: base64("\0"), range_end: base64("\0") };
@@ -222,4 +223,26 @@ test("an etcd watch without a key watches the first possible key", async () => {
   await create(stream, { watch_id: 1 });
   await put(apiServer, "\0", "1");
   expect(eventsOf(stream, 1)).toEqual(["\0=1@1"]);
+});
+
+const progressOf = ({ answers }: Stream, id: number): number[] =>
+  answers
+    .filter(({ watch_id, created, events }) => watch_id === id && !created && events.length === 0)
+    .map(({ header }) => header.revision);
+
+test("an etcd watch without hasleader survives a progress request during an outage", async () => {
+  const service = await connectedToService();
+  const { cluster, clock } = service;
+  const apiServer = await startApiServer([], service);
+  const stream = apiServer.stream(WATCH);
+  await create(stream, ALL);
+  await put(apiServer, "a", "1");
+  for (const replica of cluster.replicas) cluster.disconnect(Object.assign(replica, { down: true }));
+  await stream.send({ progress_request: {} });
+  await clock.advance(30_000);
+  expect(await Promise.race([stream.ended, "open"])).toBe("open");
+  for (const replica of cluster.replicas) replica.down = false;
+  await clock.advance(30_000);
+  expect(progressOf(stream, -1)).toEqual([1]);
+  stream.cancel();
 });
