@@ -90,7 +90,8 @@ class Watches {
   /** The tail of the response queue. */
   #lastAnswer: Promise<void> = Promise.resolve();
   #nextId = 0;
-  #asksForProgress = false;
+  #wantsProgress = false;
+  #tellsProgress = false;
   #closed = false;
   /** Rejects when the call cannot continue. */
   readonly failure = Promise.withResolvers<never>();
@@ -126,7 +127,7 @@ class Watches {
     if (cancel) return () => this.#cancel(cancel.watch_id);
     return async () => {
       // The other requests need not wait for this response.
-      if (progress) void this.#tellProgress().catch(this.failure.reject);
+      if (progress) void this.#answerProgress().catch(this.failure.reject);
     };
   }
 
@@ -233,25 +234,30 @@ class Watches {
     if (watcher) await this.#end(watcher);
   }
 
-  /**
-   * Reports a revision up to which all watches of the call have sent their changes. Concurrent progress requests are
-   * ignored.
-   */
-  async #tellProgress(): Promise<void> {
-    const [first] = this.#watchers.values();
-    if (this.#asksForProgress || !first) return;
-    this.#asksForProgress = true;
+  /** Requests that arrive meanwhile share the next response: this one may be older than a write that preceded them. */
+  async #answerProgress(): Promise<void> {
+    this.#wantsProgress = true;
+    if (this.#tellsProgress) return;
+    this.#tellsProgress = true;
     try {
-      const newest = (await this.#store.history(this.#noTimeout)).revision;
-      const watchers = [...this.#watchers.values()];
-      // A watch that begins at a future revision has no progress yet, so there is no response.
-      if (watchers.some(({ position }) => position > this.#store.revision)) return;
-      await Promise.all(watchers.map((watcher) => (watcher.position < newest ? watcher.renew(newest) : undefined)));
-      if (this.#call.signal.aborted) return;
-      await this.#sendProgress();
+      while (this.#wantsProgress) {
+        this.#wantsProgress = false;
+        await this.#tellProgress();
+      }
     } finally {
-      this.#asksForProgress = false;
+      this.#tellsProgress = false;
     }
+  }
+
+  /** Reports a revision up to which all watches of the call have sent their changes. */
+  async #tellProgress(): Promise<void> {
+    if (this.#watchers.size === 0) return;
+    const newest = (await this.#store.history(this.#noTimeout)).revision;
+    const watchers = [...this.#watchers.values()];
+    // A watch that begins at a future revision has no progress yet, so there is no response.
+    if (watchers.some(({ position }) => position > this.#store.revision)) return;
+    await Promise.all(watchers.map((watcher) => (watcher.position < newest ? watcher.renew(newest) : undefined)));
+    if (!this.#call.signal.aborted) await this.#sendProgress();
   }
 
   /** One response for all watches, unless a watch was already told a later revision than another has reached. */

@@ -64,8 +64,8 @@ export interface Stream {
   /** Resolves when the call has ended. */
   readonly ended: Promise<unknown>;
   send(request: object): Promise<void>;
-  /** Applies backpressure to each answer with events, until the returned function is called. */
-  stall(): () => void;
+  /** Applies backpressure to each answer with events, or to every answer, until the returned function is called. */
+  stall(options?: { readonly everyAnswer?: boolean }): () => void;
   cancel(): void;
 }
 
@@ -137,9 +137,10 @@ export async function startApiServer(
       }
       const answers: Answer[] = [];
       let drained = Promise.resolve();
+      let stallsEveryAnswer = false;
       const send = async (answer: object): Promise<void> => {
         answers.push(shown(response, answer));
-        if ("events" in answer) await drained;
+        if (stallsEveryAnswer || "events" in answer) await drained;
       };
       const ended = handler
         .answer(requests(), { signal: gone.signal, address: ADDRESS, requiresLeader, send })
@@ -152,7 +153,8 @@ export async function startApiServer(
           wake();
           await clock.advance(200);
         },
-        stall() {
+        stall({ everyAnswer = false } = {}) {
+          stallsEveryAnswer = everyAnswer;
           let drain = (): void => undefined;
           drained = new Promise((resolve) => {
             drain = resolve;

@@ -246,3 +246,19 @@ test("an etcd watch without hasleader survives a progress request during an outa
   expect(progressOf(stream, -1)).toEqual([1]);
   stream.cancel();
 });
+
+test("an etcd progress request that overlaps an earlier one reports the writes before it", async () => {
+  const apiServer = await startApiServer();
+  const { store } = apiServer;
+  const stream = apiServer.stream(WATCH);
+  await create(stream, ALL);
+  await put(apiServer, "a", "1");
+  const drain = stream.stall({ everyAnswer: true });
+  await stream.send({ progress_request: {} });
+  await put(apiServer, "a", "2");
+  await stream.send({ progress_request: {} });
+  drain();
+  await apiServer.clock.advance(200);
+  expect(progressOf(stream, -1)).toEqual([1, store.revision]);
+  stream.cancel();
+});
