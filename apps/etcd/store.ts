@@ -4,7 +4,7 @@
  */
 import Long from "long";
 import type { RequestId } from "../../client/base/errors.ts";
-import type { Clock } from "../../client/base/ports.ts";
+import type { Clock, Scheduled } from "../../client/base/ports.ts";
 import { readResult, refusal, unexpected } from "../../client/base/results.ts";
 import { Commands } from "../../client/commands/commands.ts";
 import { isKeyRefused } from "../../client/connections/refused-key.ts";
@@ -225,6 +225,10 @@ export class Store {
 
   monotonicMs(): number {
     return this.#clock.monotonicMs();
+  }
+
+  after(delayMs: number, run: () => void): Scheduled {
+    return this.#clock.after(delayMs, run);
   }
 
   /** @throws QuorateError BUSY */

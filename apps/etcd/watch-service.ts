@@ -6,6 +6,7 @@
  * - The fragments of a large response are contiguous, as etcd clients expect.
  */
 import Long from "long";
+import type { Scheduled } from "../../client/base/ports.ts";
 import { type StreamCall, UNANSWERED_MAX } from "./calls.ts";
 import { isFiller } from "./compaction.ts";
 import { codeOf, compacted } from "./errors.ts";
@@ -62,6 +63,7 @@ const EVENT = { PUT: 0, DELETE: 1 } as const;
 const NO_WATCH = Long.NEG_ONE;
 /** Larger responses are split, as in etcd. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
+const NOTIFY_EVERY_MS = 10_000;
 
 /** Resolves when the client cancels the call or loses its connection. */
 export async function serveWatches(
@@ -87,6 +89,9 @@ class Watches {
   readonly #watchers = new Map<string, Watcher>();
   /** By watch id, the newest revision up to which the client was told that it has every change. */
   readonly #told = new Map<string, number>();
+  /** The watches with `progress_notify` by id, and whether each has had a response in this interval. */
+  readonly #notified = new Map<string, boolean>();
+  #notifying: Scheduled | null = null;
   /** The tail of the response queue. */
   #lastAnswer: Promise<void> = Promise.resolve();
   #nextId = 0;
@@ -113,6 +118,7 @@ class Watches {
 
   close(): void {
     this.#closed = true;
+    this.#notifying?.cancel();
     for (const watcher of this.#watchers.values()) watcher.close();
     this.#watchers.clear();
   }
@@ -168,6 +174,10 @@ class Watches {
     // from it.
     const header = this.#store.header(isNow ? watcher.position : undefined);
     await this.#send({ header, watch_id: watcher.id, created: true });
+    if (request.progress_notify && this.#isOpen(watcher)) {
+      this.#notified.set(watcher.id.toString(), false);
+      if (!this.#notifying) this.#notifyLater();
+    }
     const isKept = isNow || this.#store.compaction.keeps(watcher.position + 1);
     const ending = isKept ? this.#follow(watcher) : this.#endCompacted(watcher);
     void ending.catch(this.failure.reject);
@@ -221,6 +231,7 @@ class Watches {
     if (!this.#isOpen(watcher)) return;
     this.#watchers.delete(watcher.id.toString());
     this.#told.delete(watcher.id.toString());
+    this.#notified.delete(watcher.id.toString());
     await this.#send({ watch_id: watcher.id, canceled: true, ...why });
   }
 
@@ -276,9 +287,30 @@ class Watches {
     await this.#send({ header: this.#store.header(common), watch_id: NO_WATCH });
   }
 
+  #notifyLater(): void {
+    const notify = (): void => void this.#notify().catch(this.failure.reject);
+    this.#notifying = this.#closed || this.#notified.size === 0 ? null : this.#store.after(NOTIFY_EVERY_MS, notify);
+  }
+
+  /** The cluster reports only progress that is new, but clients take a silent watch for a broken one. */
+  async #notify(): Promise<void> {
+    const sent: Promise<void>[] = [];
+    for (const [name, wasAnswered] of this.#notified) {
+      const { id, position } = this.#watchers.get(name) as Watcher;
+      const revision = Math.max(this.#told.get(name) ?? 0, position);
+      // Clients do not recognize a notification with revision 0, and a future revision is no progress.
+      const hasProgress = revision > 0 && revision <= this.#store.revision;
+      if (!wasAnswered && hasProgress) sent.push(this.#sendUpTo(revision, { watch_id: id }));
+      this.#notified.set(name, false);
+    }
+    await Promise.all(sent);
+    this.#notifyLater();
+  }
+
   #sendUpTo(revision: number, answer: Omit<WatchResponse, "header">): Promise<void> {
     const name = answer.watch_id.toString();
     if (this.#watchers.has(name)) this.#told.set(name, revision);
+    if (this.#notified.has(name)) this.#notified.set(name, true);
     return this.#send({ header: this.#store.header(revision), ...answer });
   }
 

@@ -262,3 +262,23 @@ test("an etcd progress request that overlaps an earlier one reports the writes b
   expect(progressOf(stream, -1)).toEqual([1, store.revision]);
   stream.cancel();
 });
+
+test("an etcd watch with progress_notify reports every 10 s while nobody writes", async () => {
+  const apiServer = await startApiServer();
+  await put(apiServer, "a", "1");
+  const stream = apiServer.stream(WATCH);
+  await create(stream, { ...ALL, progress_notify: true });
+  await create(stream, ALL);
+  await create(stream, { ...ALL, progress_notify: true, start_revision: 9 });
+  await apiServer.clock.advance(20_000);
+  expect([0, 1, 2].map((id) => progressOf(stream, id))).toEqual([[1, 1], [], []]);
+  // The event replaces one report.
+  await put(apiServer, "a", "2");
+  await apiServer.clock.advance(20_000);
+  expect(progressOf(stream, 0)).toEqual([1, 1, 2]);
+  await stream.send({ cancel_request: { watch_id: 0 } });
+  const { length } = stream.answers;
+  await apiServer.clock.advance(20_000);
+  expect(stream.answers).toHaveLength(length);
+  stream.cancel();
+});
