@@ -60,7 +60,7 @@ export class LeaseService {
     return { header: this.#store.header(revision) };
   }
 
-  /** Returns TTL 0 for a lease that no longer exists. */
+  /** Returns TTL 0 for a lease that no longer exists, or that keys with a TTL share. */
   async leaseKeepAlive(requests: AsyncIterable<LeaseId>, call: StreamCall<Granted>): Promise<void> {
     const answers = new Set<Promise<void>>();
     const { promise: failed, reject: fail } = Promise.withResolvers<never>();
@@ -84,7 +84,9 @@ export class LeaseService {
     const { signal } = call;
     const header = await this.#store.newestHeader({ signal });
     const result = await this.#store.repeat({ type: "keepLeases", ids: [leaseBytes(ID)] }, { signal });
-    await call.send({ header, ID, TTL: as("leasesKept", result).seconds[0] ?? 0 });
+    // An error would end the renewals of all leases on this stream. Another client's shared lease also has TTL 0.
+    const isShared = result.type === "refused" && result.code === "REFUSED";
+    await call.send({ header, ID, TTL: isShared ? 0 : (as("leasesKept", result).seconds[0] ?? 0) });
   }
 
   async leaseTimeToLive({ ID, keys: withKeys }: LeaseId & { readonly keys: boolean }): Promise<TimeToLive> {

@@ -87,6 +87,18 @@ test("a failed lease renewal ends the etcd LeaseKeepAlive stream even while the 
   await expect(new LeaseService(store as never).leaseKeepAlive(once(), call as never)).rejects.toThrow("no quorum");
 });
 
+test("a lease that keys with a TTL share does not end the renewals of other leases on its etcd stream", async () => {
+  const apiServer = await startApiServer();
+  const { clock, store } = apiServer;
+  await grant(apiServer, { ID: 5, TTL: 60 });
+  const { id } = as("leaseShared", await awaitResult(clock, store.repeat({ type: "shareLease", seconds: 600 })));
+  const stream = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive");
+  await stream.send({ ID: leaseNumber(id).toString() });
+  await stream.send({ ID: 5 });
+  expect(stream.answers.map(({ TTL }) => TTL)).toEqual([0, 60]);
+  stream.cancel();
+});
+
 test("the etcd Election service lets a leader proclaim values to observers until it resigns", async () => {
   const apiServer = await startApiServer();
   await grant(apiServer, { ID: 16, TTL: 60 });
