@@ -13,14 +13,20 @@ export interface LoadedCommand {
 }
 
 const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<MakeCommand>>>>> = {
-  "Read and write keys:": {
+  // These must fit on the first screen of `kv --help`.
+  "Everyday commands:": {
+    dev: async () => (await import("./commands/dev.ts")).devCommand,
     put: async () => (await import("./commands/put.ts")).putCommand,
     get: async () => (await import("./commands/get.ts")).getCommand,
     delete: async () => (await import("./commands/delete.ts")).deleteCommand,
-    range: async () => (await import("./commands/range.ts")).rangeCommand,
     list: async () => (await import("./commands/list.ts")).listCommand,
-    count: async () => (await import("./commands/history.ts")).countCommand,
+    range: async () => (await import("./commands/range.ts")).rangeCommand,
     watch: async () => (await import("./commands/watch.ts")).watchCommand,
+    status: async () => (await import("./commands/status.ts")).statusCommand,
+    ui: async () => (await import("./commands/ui.ts")).uiCommand,
+  },
+  "More commands for keys:": {
+    count: async () => (await import("./commands/history.ts")).countCommand,
     history: async () => (await import("./commands/history.ts")).historyCommand,
     cas: async () => (await import("./commands/put.ts")).casCommand,
     increment: async () => (await import("./commands/increment.ts")).incrementCommand,
@@ -29,11 +35,8 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, () => Promise<Ma
     lease: async () => (await import("./commands/lease.ts")).leaseCommand,
     lock: async () => (await import("./commands/lock.ts")).lockCommand,
   },
-  "Run and monitor a cluster:": {
-    dev: async () => (await import("./commands/dev.ts")).devCommand,
+  "Create and measure a cluster:": {
     init: async () => (await import("./commands/init.ts")).initCommand,
-    status: async () => (await import("./commands/status.ts")).statusCommand,
-    ui: async () => (await import("./commands/ui.ts")).uiCommand,
     bench: async () => (await import("./commands/bench.ts")).benchCommand,
   },
   "Back up, migrate and compact data:": {

@@ -18,6 +18,7 @@ import { DURATION_NOTE } from "./input/durations.ts";
 import { addGlobalOptions, chooseCluster, type Globals, takeEnvironment, takeFileContents } from "./input/globals.ts";
 import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
+import { formatHelp } from "./terminal/help.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
 import { withProposals, withProposingCommand } from "./terminal/party-advice.ts";
 import { oneLine } from "./terminal/text.ts";
@@ -68,7 +69,7 @@ export function buildProgram(streams: Io, end: (code: number) => void, commands:
   const program = new Command("kv")
     .description("Quorate: a replicated key-value store that tolerates Byzantine faults")
     .version(versionText(BUILD), "--version", "print the version, followed by + and the commit")
-    .configureHelp({ showGlobalOptions: true })
+    .configureHelp({ showGlobalOptions: true, formatHelp })
     .exitOverride()
     .configureOutput({
       writeOut: (text) => io.stdout.write(text),
@@ -101,7 +102,7 @@ export function buildProgram(streams: Io, end: (code: number) => void, commands:
   // Added last, so that `kv --help` lists it in the last group.
   program.helpCommand("help [command]", "show help for a command");
   const examples = ["kv dev", "kv put greeting hello", "kv get greeting -o json", "kv status"];
-  return program.helpTail({ notes: EXIT_CODES, examples });
+  return program.helpText({ notes: EXIT_CODES, examples });
 }
 
 /** Returns the exit code. `argv` excludes the interpreter and script. */

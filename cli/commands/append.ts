@@ -23,7 +23,7 @@ export function appendCommand(io: Io): Command {
     .addOption(ttlOption())
     .addOption(receiptOption())
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes: `Prints the new key: PREFIX and a number that the replicas choose. The numbers rise, with gaps.
 VALUE is as for kv put. Without VALUE or --file the command reads stdin. In scripts, write the options first, then -- and a
 quoted PREFIX and VALUE.

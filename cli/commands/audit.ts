@@ -20,7 +20,7 @@ const TRUST =
 export function auditCommand(io: Io, end: (code: number) => void): Command {
   return new Command("audit")
     .description("archive the certified log outside the cluster, verify it, and see who changed what")
-    .helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] })
+    .helpText({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] })
     .addCommand(followCommand(io))
     .addCommand(checkCommand(io, end))
     .addCommand(logCommand(io, end));
@@ -37,7 +37,7 @@ function followCommand(io: Io): Command {
         .conflicts("once"),
     )
     .option("--origin <file>", "for a new archive of a restored cluster: the snapshot it was restored from")
-    .helpTail({
+    .helpText({
       notes:
         "The command needs a client key that can read every key. The archive retains deleted values. Replicas usually keep 120,000\n" +
         "instances of the log, but only about 10 seconds of it while they are freeing disk space. If the log is no longer available,\n" +
@@ -66,7 +66,7 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
     .argument("[receipts...]", "files written by kv receipt or --receipt, or saved mirror responses")
     .option("--former-view", "accept an archive whose first snapshot relies on replica keys that have been replaced")
     .addOption(anyClusterOption("archive"))
-    .helpTail({
+    .helpText({
       notes:
         "The exit code is 4 if there is a gap, corruption, a missing file, a contradiction, or a false or invalid receipt. It is 1 if\n" +
         "the only problem is a receipt that the archive does not cover. Without --former-view, it is also 4 if the first snapshot\n" +
@@ -118,7 +118,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
     .option("--keys-only", "omit the values")
     .addOption(anyClusterOption("archive"))
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes:
         "Each line shows the revision, time, writer, put or delete, key and value, oldest first. Changes in one transaction share a\n" +
         "revision. Names are shown as they were at the time. --prefix and --key omit administrators' statements and clients that a\n" +

@@ -91,7 +91,7 @@ export function benchCommand(io: Io): Command {
         .argParser(millisecondsIn({ min: "10ms", max: "1m", bare: "ms" }))
         .preset("250ms"),
     )
-    .helpTail(HELP)
+    .helpText(HELP)
     .action(async (options: BenchOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       const connections = options.connections ?? options.clients;

@@ -20,7 +20,7 @@ export function listCommand(io: Io): Command {
   return new Command("list")
     .description("list all clients with their rights and names")
     .option(...ADMIN_KEY_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "The table shows the rights in force, including shared prefixes. A client's ROLE in its party is main, added or member.\n" +
         "One administrator key is enough. Without one, the command uses the client key, which must have read access to every key.",

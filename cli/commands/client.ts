@@ -49,7 +49,7 @@ interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
 export function clientCommand(io: Io): Command {
   return new Command("client")
     .description("manage clients and their access rights")
-    .helpTail({ examples: ["kv client list", "kv client revoke ID"] })
+    .helpText({ examples: ["kv client list", "kv client revoke ID"] })
     .addCommand(addCommand(io))
     .addCommand(grantCommand(io))
     .addCommand(revokeCommand(io))
@@ -114,7 +114,7 @@ function addCommand(io: Io): Command {
     .argument("<file>", "the new client's key file; it is created if it does not exist")
     .requiredOption("--name <name>", "PARTY/LABEL, with your party", parseName)
     .bytesOption("--may-propose <prefix...>", "allow reading keys with this prefix, and proposing changes of them")
-    .helpTail({
+    .helpText({
       notes:
         "Only a party's main client, which has the same name as the party, can add clients. They share its quota and its turn in the\n" +
         "request queues. Adding the same key again replaces its name and rights. A client with --may-propose uses --propose without\n" +
@@ -151,7 +151,7 @@ function grantCommand(io: Io): Command {
     .option("--id <id>", "the client's id; the command checks that it matches the keys")
     .option("--keys <hex>", "the client's public keys, as printed by kv id")
     .option("--key-file <file>", "a file with the public keys: the output of kv id -o json, or 128 hexadecimal digits")
-    .helpTail({
+    .helpText({
       notes:
         "Unless it was created with --clients open, a cluster accepts only the clients in cluster.json and clients with a grant. To read a\n" +
         "range, a client needs read access to every key in it. A client with only write access to a key can see its revisions, but not\n" +
@@ -303,7 +303,7 @@ function revokeCommand(io: Io): Command {
     .argument("<client>", "client name or id (64 hexadecimal digits, or at least the first 8)", (id) =>
       id.toLowerCase(),
     )
-    .helpTail({
+    .helpText({
       notes:
         "A party's name means all of its main clients.\n" +
         "A party's main client can permanently revoke the clients named PARTY or PARTY/LABEL without approval. Only administrators\n" +
@@ -363,7 +363,7 @@ function limitCommand(io: Io): Command {
   return settingCommand("limit")
     .description("set the maximum number of clients (maxClients)")
     .argument("<clients>", "from 1 to 1000000", integerIn({ min: 1, max: CLIENTS_MAX }))
-    .helpTail({
+    .helpText({
       notes:
         "Replicas keep the sessions of this many clients, and evict the least recently used client when there are more. In a cluster\n" +
         "created with kv init --clients listed, this is also the maximum number of clients with rights. The new\n" +

@@ -11,7 +11,7 @@ export function completionCommand(io: Io): Command {
   return new Command("completion")
     .description("print a shell completion script")
     .addArgument(new Argument("<shell>", "shell to generate the script for").choices(SHELLS))
-    .helpTail({
+    .helpText({
       notes:
         "bash, in ~/.bashrc:  source <(kv completion bash)\n" +
         "zsh, in ~/.zshrc:    source <(kv completion zsh)\n" +

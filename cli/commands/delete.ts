@@ -34,7 +34,7 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
     .bytesOption("--prefix <prefix>", "delete all keys with this prefix instead of a single key")
     .addOption(receiptOption())
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes: `Exit code 1 if the key does not exist; a receipt then proves that. For a prefix, it is 0 even if no key was deleted.\n${RECEIPT_NOTE}`,
       json: '{"key","deleted":true,"revision":"16"}, for a prefix {"deleted":3,"revision":"16"}; keyBase64 for bytes that are not UTF-8',
       examples: ["kv delete greeting", "kv delete lock --if-revision 12", "kv delete --prefix session/"],

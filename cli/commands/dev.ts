@@ -27,7 +27,7 @@ type DevOptions = Omit<InitOptions, "host">;
 
 export function devCommand(io: Io): Command {
   return addClusterOptions(new Command("dev").description("run a local development cluster until Ctrl-C"))
-    .helpTail({
+    .helpText({
       notes:
         "If the directory does not exist, the command creates a new cluster in it, like kv init. An existing cluster keeps its data and\n" +
         "its settings. The command starts every replica whose directory DIR/replica-N exists. Logs are in DIR/replica-N/server.log.\n" +

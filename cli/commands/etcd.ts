@@ -71,7 +71,7 @@ export function etcdCommand(io: Io): Command {
     .option("--tls-key <file>", "private key for the certificate (PEM)")
     .option("--tls-client-ca <file>", "require client certificates signed by this CA (PEM)")
     .option("--admin-key <file...>", "allow all etcd clients to move the leader, using these administrator key files")
-    .helpTail({
+    .helpText({
       notes:
         "etcd clients connect to this address as they would to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
         "Responses are verified against several replicas, so they are correct even if some replicas lie. Every etcd client gets all\n" +

@@ -63,7 +63,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(ownerOption())
     .option("--time-left", "also show the seconds until the key's TTL or lease ends, or - for a permanent key")
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes:
         "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. On a terminal, control\n" +
         "characters are escaped as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints the revision, time and writer\n" +
@@ -74,12 +74,12 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
         `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; also ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
       examples: [
         "kv get greeting",
+        "kv get greeting -o json",
+        "kv get greeting --revision 12",
         "kv get greeting --stamps",
         "kv get names/elm --owner",
         "kv get session/7 --time-left",
         "kv get readme -o raw > copy-of-readme",
-        "kv get greeting -o json",
-        "kv get greeting --revision 12",
         "kv get pub/alice --mirror http://127.0.0.1:7300",
       ],
     })

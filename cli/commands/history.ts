@@ -34,7 +34,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(stampsOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
-    .helpTail({
+    .helpText({
       notes:
         "Exit code 1 if no version is retained. -o simple prints the revision, put or delete, key and value, separated by tabs and with\n" +
         "control characters escaped. --stamps adds the time and writer after the revision.",
@@ -94,7 +94,7 @@ export function countCommand(io: Io): Command {
     .addOption(revisionOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
-    .helpTail({
+    .helpText({
       notes: "Without --prefix, --from or --to, the command counts all keys.",
       json: '{"count":3}',
       examples: ["kv count", "kv count --prefix user/"],
@@ -113,7 +113,7 @@ export function compactCommand(io: Io): Command {
     .description("discard the history before a revision (needs all rights, or --propose)")
     .argument("[revision]", "oldest revision that remains readable", parseRevision)
     .option("--all", "discard all history before the current revision")
-    .helpTail({
+    .helpText({
       notes:
         "The cluster also compacts old history automatically; see kv retention. Data that exists at REVISION or later is not affected.\n" +
         "Changes remain readable until they are 30 seconds old, so that running watches do not miss any. Disk space is then freed.\n" +

@@ -33,7 +33,7 @@ export function idCommand(io: Io): Command {
   return new Command("id")
     .description("print the client id and public keys of a key file, to send to an administrator")
     .argument("[file]", "client key file (default: --identity, else client.key next to the cluster file)")
-    .helpTail({
+    .helpText({
       notes: "-o raw prints only the id.",
       json: '{"file","id","keys"}; this is the input for kv client grant --key-file',
       examples: ["kv id", "kv id alice.key -o json > alice.pub"],
@@ -50,7 +50,7 @@ export function clientKeyCommand(io: Io): Command {
   return new Command("client-key")
     .description("create a client key file (mode 0600) and print its id and public keys")
     .argument("<file>", "file to create; it must not exist")
-    .helpTail({
+    .helpText({
       notes:
         "Keep the file private. If the cluster accepts only listed clients, send the id and the public keys to an administrator, who\n" +
         "can grant you rights with kv client grant.",
@@ -69,7 +69,7 @@ export function adminKeyCommand(io: Io): Command {
   return new Command("admin-key")
     .description("create an administrator key file (mode 0600) and print its public key")
     .argument("<file>", "file to create; it must not exist")
-    .helpTail({
+    .helpText({
       notes:
         "The key becomes valid once the current administrators add it with kv view set-administrators, so send them the output.\n" +
         "Anyone who has the file can sign as this administrator. Store it offline, not on a replica.",

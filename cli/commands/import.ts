@@ -82,6 +82,7 @@ const IMPORT_HELP = {
   json:
     '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
     '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if --allow-incomplete was needed',
+  common: ["--from-etcd", "--format"],
   examples: [
     "kv import users.jsonl",
     "kv import settings.yaml --prefix config/",
@@ -137,7 +138,7 @@ export function importCommand(io: Io): Command {
     .option("--allow-empty-values", "accept etcdctl output whose values are all empty, as with --keys-only")
     .addOption(formerViewOption())
     .option("--yes", "has no effect, because the import asks no question")
-    .helpTail(IMPORT_HELP)
+    .helpText(IMPORT_HELP)
     .action((file: string | undefined, given: ImportOptions, command: Command) => importKeys(io, file, given, command));
 }
 
@@ -340,7 +341,7 @@ export function exportCommand(io: Io): Command {
     .option("--no-marks", "write only the records, without the prefix and the number of keys")
     .addOption(base64Option())
     .addOption(consistencyOption())
-    .helpTail(EXPORT_HELP)
+    .helpText(EXPORT_HELP)
     .action(async (options: ExportOptions, command: Command) => {
       const { globals } = globalsAndFormat(command, ["simple", "json"]);
       const { consistency, revision, format, nested } = options;

@@ -34,7 +34,7 @@ export function incrementCommand(io: Io): Command {
     .addOption(ttlOption())
     .addOption(receiptOption())
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes: `A counter is a signed 64-bit integer as decimal text, and a missing key counts as 0. A key that exists keeps its TTL or
 lease, so --ttl and --lease apply only to a new one. Exit code 4 if the new value would be out of range (OUT_OF_RANGE), or the
 key holds something else (NOT_AN_INTEGER).

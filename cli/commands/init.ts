@@ -193,7 +193,7 @@ export function initCommand(io: Io): Command {
       "--rotate-key [node.yaml]",
       "create new keys for this replica, or for the one configured by QUORATE_ variables; then activate them with kv view rotate-key",
     )
-    .helpTail(HELP)
+    .helpText(HELP)
     .action(async (options: InitCommandOptions, command: Command) => {
       const format = requireFormat(globalsOf(command), ["simple", "json"]);
       refuseMixed(options, command);

@@ -10,7 +10,7 @@ import type { Io } from "../terminal/io.ts";
 export function leaderCommand(io: Io): Command {
   return new Command("leader")
     .description("move the leader to another replica (needs an administrator key)")
-    .helpTail({
+    .helpText({
       notes: "kv status shows the current leader, and which replica would give the lowest latency as leader.",
       examples: ["kv leader move 1"],
     })
@@ -21,7 +21,7 @@ function moveCommand(io: Io): Command {
   return settingCommand("move")
     .description("transfer leadership to another replica without losing requests")
     .argument("<id>", "id of the new leader", integerIn({ min: 0, max: 65_535 }))
-    .helpTail({
+    .helpText({
       notes:
         "The command exits once the replica has become the leader. It remains the leader until it fails or stops, or the membership\n" +
         "changes. If it is down or far behind, the current leader stays and the exit code is 3. A move needs as many administrator\n" +

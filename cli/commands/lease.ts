@@ -23,7 +23,7 @@ import { tableText } from "../terminal/text.ts";
 export function leaseCommand(io: Io): Command {
   return new Command("lease")
     .description("manage leases, which give keys a time to live (TTL)")
-    .helpTail({ examples: ["kv lease grant 60", "kv lease list"] })
+    .helpText({ examples: ["kv lease grant 60", "kv lease list"] })
     .addCommand(grantCommand(io))
     .addCommand(keepCommand(io))
     .addCommand(revokeCommand(io))
@@ -41,7 +41,7 @@ function grantCommand(io: Io): Command {
   return new Command("grant")
     .description("create a lease")
     .argument("<duration>", `TTL, such as 60 or 10m; at least ${LEASE_SECONDS_MIN} seconds`, parseTtl)
-    .helpTail({
+    .helpText({
       notes:
         "The command does not renew the lease. Attach keys with kv put --lease ID, and keep the lease alive with kv lease keep ID.",
       json: '{"id":"00000000075bcd15","seconds":60}',
@@ -71,7 +71,7 @@ function keepCommand(io: Io): Command {
     .description("keep a lease alive until Ctrl-C")
     .addArgument(idArgument())
     .option("--once", "renew the lease once and exit")
-    .helpTail({
+    .helpText({
       notes:
         "On Ctrl-C the command exits with code 0, and the lease expires after its TTL. Exit code 4 if the lease no longer exists.",
       json: 'one line after the first renewal, {"id":"00000000075bcd15","seconds":60}',
@@ -126,7 +126,7 @@ function revokeCommand(io: Io): Command {
     .description("revoke a lease and delete its keys")
     .addArgument(idArgument())
     .option("--owner <client>", "only if the lease belongs to this client, as shown by kv lease list")
-    .helpTail({
+    .helpText({
       notes:
         "Allowed for the lease's owner, its party's main client, and clients with all rights. If the owner chose the lease id, the\n" +
         "others must pass --owner. Keys with --ttl share their leases, so such a lease always needs --owner; to end one\n" +
@@ -149,7 +149,7 @@ function revokeCommand(io: Io): Command {
 function listCommand(io: Io): Command {
   return new Command("list")
     .description("list the leases of all clients (needs all rights) or, for a main client, of its party")
-    .helpTail({
+    .helpText({
       notes: "-o simple prints the lease id, its TTL, the remaining seconds and the owner, separated by tabs.",
       json: 'one line per lease, {"id":"00000000075bcd15","seconds":60,"leftMs":41200,"owner":"<client id>"}',
       examples: ["kv lease list", "kv lease list -o table"],

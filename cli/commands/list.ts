@@ -33,7 +33,7 @@ export function listCommand(io: Io): Command {
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addOption(revisionOption())
-    .helpTail({
+    .helpText({
       notes:
         "Keys that are equal up to the next delimiter are printed once, as a folder that ends with the delimiter. The time does not\n" +
         "depend on the number of keys in the folders. Other keys are printed as by kv range.",

@@ -65,7 +65,7 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
       "with --wait: the exit code if another client has the lock, from 0 to 255 (default: 3)",
       integerIn({ min: 0, max: 255 }),
     )
-    .helpTail({
+    .helpText({
       notes:
         "Clients acquire the lock in the order in which they requested it. The exit code is that of COMMAND, or 3 if --wait times out.\n" +
         "--conflict-exit-code tells a held lock from a cluster that does not answer, for which the exit code stays 3.\n" +

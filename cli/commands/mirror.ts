@@ -36,7 +36,7 @@ export function mirrorCommand(io: Io): Command {
         .argParser(wholeSecondsIn({ min: "1s", max: WAIT_MAX }))
         .default(5, "5s"),
     )
-    .helpTail({
+    .helpText({
       notes:
         "Readers verify each response against a quorum-signed tree head, so they need not trust the mirror or a cache in front of it;\n" +
         "see kv get --mirror. Anyone who can reach the address can read the whole prefix, including from a web page. The mirror's\n" +

@@ -27,7 +27,7 @@ interface Known {
 export function nameCommand(io: Io): Command {
   return new Command("name")
     .description("list and set the names of replicas, administrators and clients")
-    .helpTail({
+    .helpText({
       notes: "A name is PARTY or PARTY/LABEL. All keys with the same PARTY belong to one party.",
       examples: ["kv name list", "kv name set 0=alice 1=bob"],
     })
@@ -60,7 +60,7 @@ function listCommand(io: Io): Command {
   return new Command("list")
     .description("show all replicas, administrators and clients with their keys and names")
     .option(...READER_KEY_OPTION)
-    .helpTail({
+    .helpText({
       notes: 'The role "none" is a key that has a name, but no role in the cluster, such as the key of a former party.',
       json: '{"names":[{"key","role":"replica"|"administrator"|"client"|"none","replica":0 or null,"name" or null}]}',
       examples: ["kv name list"],
@@ -86,7 +86,7 @@ function setCommand(io: Io): Command {
     .option("--dry-run", "show the steps, but do not sign them")
     .addOption(forceOption());
   return withPropose(command)
-    .helpTail({
+    .helpText({
       notes:
         "WHO is a replica id; a key or client id, or its first 8 digits (see kv name list); an existing name that belongs to only one\n" +
         "key; or a file with the output of kv admin-key -o json or kv id -o json.",

@@ -18,7 +18,7 @@ export function offerCommand(io: Io): Command {
     )
     .option("--cancel", "cancel the offer; allowed for the key's owner and both parties to the offer")
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes:
         "Any change to the key voids the offer. The offer is stored as .quorate/offer/KEY and counts toward your quota until deleted.",
       json: '{"key","party" or null,"revision":"12"}; keyBase64 for bytes that are not UTF-8',

@@ -76,7 +76,7 @@ export function partyCommand(io: Io): Command {
     .addCommand(partyInitCommand(io))
     .addCommand(foundCommand(io))
     .addCommand(fingerprintCommand(io))
-    .helpTail({
+    .helpText({
       notes:
         "A party is an organisation with one replica, one administrator key and one client. Its secret keys never leave it.\n" +
         "To found a cluster, each party runs kv party init, sends its party file to all others, runs kv party found, and compares the\n" +
@@ -121,7 +121,7 @@ function partyInitCommand(io: Io): Command {
     .addOption(id("--id <id>", "id of the new replica (default: the next unused id)"))
     .addOption(id("--replaces <id>", "id of the replica whose address the new one takes over"))
     .addOption(mirroredOption("with --join: "))
-    .helpTail({
+    .helpText({
       notes:
         "The command writes the secret keys replica.key, admin.key and client.key into DIR, and the public NAME.party.json.\n" +
         "Only the party file leaves DIR. You can move admin.key to an offline machine right away.\n" +
@@ -210,7 +210,7 @@ async function fingerprintText(file: ClusterFile): Promise<string> {
 function fingerprintCommand(io: Io): Command {
   return new Command("fingerprint")
     .description("print the cluster file's fingerprint, to compare with the other parties")
-    .helpTail({
+    .helpText({
       notes:
         "The fingerprint covers the whole cluster file and, indirectly, charter.json. It stays the same when members change.\n" +
         "Compare all digits, over a channel that nobody else controls, such as a phone call. The command runs offline, without a key.",
@@ -283,7 +283,7 @@ function foundCommand(io: Io): Command {
     .option("--signed-requests", "require clients to sign every request")
     .addOption(mirroredOption());
   return addSnapshotOptions(founding)
-    .helpTail(FOUND_HELP)
+    .helpText(FOUND_HELP)
     .action(async (files: string[], options: FoundOptions, command: Command) => {
       const { found } = await import("../party/found.ts");
       await found(io, globalsOf(command), files, options);
@@ -326,7 +326,7 @@ function partyChange(name: string, description: string, help: { notes: string; e
     .option("--dry-run", "show the steps, but do not sign them")
     .addOption(forceOption());
   const json = `{"applied":true,"steps":[{"type","title","fields"}]}; ${PROPOSED_JSON}`;
-  return withPropose(command).helpTail({ ...help, json });
+  return withPropose(command).helpText({ ...help, json });
 }
 
 function withJoining(command: Command): Command {
@@ -351,7 +351,7 @@ function successorCommand(io: Io): Command {
     .argument("<name>", "the removed party", lowerCase)
     .argument("[successor]", "the party that will own its keys and leases", lowerCase)
     .option("--none", "delete the party's successor, so that its keys have no owner")
-    .helpTail({
+    .helpText({
       notes:
         "No key is rewritten. A key counts towards the successor's quota once the successor writes it. To write them, its clients need the usual rights.",
       json: `{"applied":true,"steps":[…]}; ${PROPOSED_JSON}`,

@@ -29,7 +29,7 @@ const AS_SHOW = "the same as kv proposal show";
 export function proposalCommand(io: Io): Command {
   return new Command("proposal")
     .description("review, approve and finish proposed changes")
-    .helpTail({
+    .helpText({
       notes:
         "Every administrator command accepts --propose. The replicas then store the proposal, along with any others, until enough\n" +
         "administrators have approved it, each from their own machine. The last approval applies the change.",
@@ -59,7 +59,7 @@ function listCommand(io: Io): Command {
     .option(...READER_KEY_OPTION)
     .option("--all", "also list finished proposals that have not expired yet")
     .option(...VALUES_OPTION)
-    .helpTail({
+    .helpText({
       json: `{"proposals":[…]}; each item is ${AS_SHOW}`,
       examples: ["kv proposal list", "kv proposal list -o json"],
     })
@@ -79,7 +79,7 @@ function showCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...READER_KEY_OPTION)
     .option(...VALUES_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "Everything except names and old values comes from the signed bytes. The note is the proposer's own text and is not verified.\n" +
         "A joint write shows the keys that it adds (+), changes (~) and removes (-). Unchanged lines of a value are left out only if a\n" +
@@ -106,7 +106,7 @@ function approveCommand(io: Io): Command {
     .addOption(forceOption())
     .addOption(withoutOption())
     .option(...VALUES_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "An approval cannot be withdrawn. Before you approve new keys, confirm them with their owner over a channel that the proposer\n" +
         "does not control. If a replica is joining, the last approval waits until that replica has fetched the state.",
@@ -125,7 +125,7 @@ function rejectCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...ADMIN_KEY_OPTION)
     .option(...VALUES_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "A rejection is advisory: enough other administrators can still approve the change. You can approve a proposal after rejecting\n" +
         "it, but not reject it after approving it.",
@@ -156,7 +156,7 @@ function withdrawCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...VALUES_OPTION)
     .option(...ADMIN_KEY_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "Use the key that made the proposal; for a client's, that is --identity. A withdrawal cannot be undone. It is advisory: the\n" +
         "approvals stay valid, but approving or finishing the proposal then needs --force.",
@@ -177,7 +177,7 @@ function finishCommand(io: Io): Command {
     .option(...FORCE_STOP)
     .addOption(withoutOption())
     .option(...VALUES_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "The last approval does this automatically. If it was interrupted, any party can resume. No step takes effect twice.",
       json: AS_SHOW,
@@ -195,7 +195,7 @@ function logCommand(io: Io): Command {
     .option(...READER_KEY_OPTION)
     .option("--limit <n>", "show only the newest n", integerIn({ min: 1, max: 1_000_000 }))
     .option(...VALUES_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "The log contains every administrative change, whether or not it was\n" +
         "proposed. It shows the current names. -o table prints one line per change.",
@@ -220,7 +220,7 @@ function exportCommand(io: Io): Command {
     .addArgument(idArgument())
     .argument("<file>", "output file; only you can read it, because a joint write contains values")
     .option(...READER_KEY_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "The signing machine needs only this file, cluster.json and admin.key. It verifies the file against cluster.json. It shows only\n" +
         "the names that it can verify: by charter.json next to cluster.json, and by FILE.names, which this command writes if keys were\n" +
@@ -260,7 +260,7 @@ function importCommand(io: Io): Command {
     .addOption(forceOption())
     .addOption(withoutOption())
     .option(...VALUES_OPTION)
-    .helpTail({
+    .helpText({
       notes:
         "The command reviews the proposal with the cluster's state, which its signers could not see. If that shows a risk, it prints the\n" +
         "review, and submits nothing without --force. Names in the file that differ from the cluster's are such a risk, and also need confirmation.",

@@ -51,15 +51,16 @@ export function putCommand(io: Io): Command {
     .addOption(keepTtlOption())
     .addOption(receiptOption())
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\n${RECEIPT_NOTE}`,
       json: '{"key","revision":"12","createRevision":"12","version":1}; keyBase64 for bytes that are not UTF-8',
+      common: ["--if-revision"],
       examples: [
         "kv put greeting hello",
-        "date | kv put now",
-        "kv put readme --file README.md --if-absent",
-        'kv put -- "$key" "$value"',
         "kv put session/7 ada --ttl 3600",
+        "kv put readme --file README.md --if-absent",
+        "date | kv put now",
+        'kv put -- "$key" "$value"',
         "kv put session/7 grace --keep-ttl",
         "kv put worker/7 ready --lease 00000000075bcd15",
         "kv put greeting hello --receipt greeting.receipt",
@@ -110,7 +111,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addOption(ttlOption())
     .addOption(keepTtlOption())
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\nIf the key is at a different revision, the command prints that revision (0 for a missing key) and exits with code 4.`,
       json: '{"key","swapped":true,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
       examples: ["kv cas lock --expect absent held-by-me", "kv cas lock --expect 12 held-by-you -o json"],

@@ -42,7 +42,7 @@ export function rangeCommand(io: Io): Command {
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addOption(revisionOption())
-    .helpTail({
+    .helpText({
       notes:
         "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. If a very old cluster has no\n" +
         "history yet, the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
@@ -52,6 +52,7 @@ export function rangeCommand(io: Io): Command {
       json:
         'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
         `keyBase64 and valueBase64 for bytes that are not UTF-8; "lease" if the key expires; from a mirror "leaseUnknown":true; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
+      common: ["--reverse"],
       examples: [
         "kv range --prefix user/",
         "kv range --from a --to b --limit 10 -o table",

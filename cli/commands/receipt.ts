@@ -31,7 +31,7 @@ export function receiptCommand(io: Io): Command {
     .option("--changes-after <revision>", "prove the changes after this revision instead of the keys", parseAfter)
     .option("--file <file>", "write the receipt to this file instead of stdout")
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes:
         "kv verify checks a receipt offline. A receipt reveals its values to anyone who gets it, and covers at most 1,000 keys or\n" +
         "changes. For the changes of a transaction at revision 12, pass --changes-after 11 --revision 12. An old revision can be signed\n" +

@@ -28,7 +28,7 @@ export function recoverCommand(io: Io): Command {
       "continue even if the others are split or not known to form a quorum, or the data is another cluster's",
     )
     .option("--wait", "wait until the replica has been restarted and is voting again")
-    .helpTail({
+    .helpText({
       notes:
         "Stop the replica first. The command moves its journal, state and staging to aside/recover-N in its data directory, and deletes\n" +
         "nothing. At its next start, kv-server fetches the state and the log from the other replicas and verifies them. Recover only\n" +

@@ -97,7 +97,7 @@ export function restoreCommand(io: Io, end: (code: number) => void): Command {
     .option("--yes", "do not ask for confirmation")
     .addOption(base64Option());
   return withJointOptions(restoring, { compares: false })
-    .helpTail(HELP)
+    .helpText(HELP)
     .action((file: string | undefined, given: RestoreOptions, command: Command) =>
       restorePrefix(io, end, file, given, command),
     );

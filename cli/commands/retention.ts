@@ -26,7 +26,7 @@ const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "KEY_FILE_INVALI
 export function retentionCommand(io: Io): Command {
   return new Command("retention")
     .description("show or set how much history the cluster retains")
-    .helpTail({
+    .helpText({
       notes: "The history records every change to every key. kv history, kv watch and --revision read it.",
       examples: ["kv retention show", "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296"],
     })
@@ -37,7 +37,7 @@ export function retentionCommand(io: Io): Command {
 function showCommand(io: Io): Command {
   return new Command("show")
     .description("show which revisions are readable, and the retention limits")
-    .helpTail({
+    .helpText({
       notes: "kv status shows how many changes the history currently holds, and their size.",
       json: '{"oldest":"12","revision":"40","seconds":3600,"changes":1000000,"bytes":1073741824}',
       examples: ["kv retention show", "kv retention show -o json"],
@@ -65,7 +65,7 @@ function setCommand(io: Io): Command {
     .option("--seconds <duration>", `maximum age of a change, such as 7d; at least ${age.min}`, wholeSecondsIn(age))
     .addOption(limitOption("changes", "maximum number of changes"))
     .addOption(limitOption("bytes", "maximum total size of all changes"))
-    .helpTail({
+    .helpText({
       notes:
         "Limits that you omit are unchanged. The cluster deletes its oldest changes as soon as the history exceeds a limit, so lowering\n" +
         "a limit can permanently delete history. The newest value of each key is always kept. A change takes about 30 bytes of memory\n" +

@@ -28,7 +28,7 @@ export function ruleCommand(io: Io): Command {
     .option("--numbered", "with append: the replicas choose every key, so that the keys stay in order (see kv append)")
     .option("--shared", "every party's main client may read and write the prefix without a grant")
     .addOption(base64Option())
-    .helpTail({
+    .helpText({
       notes:
         "owned: any party may create a key, and only that party may change it, delete it, or give it away with kv offer.\n" +
         "append: clients may create keys, but not change or delete them.\n" +
@@ -53,7 +53,7 @@ export function ruleCommand(io: Io): Command {
     .description("delete the rule for a prefix; its keys are kept")
     .bytesArgument(...prefix)
     .addOption(base64Option())
-    .helpTail({ json: JOINT_JSON, examples: ["kv rule delete names/ --propose"] })
+    .helpText({ json: JOINT_JSON, examples: ["kv rule delete names/ --propose"] })
     .action((text: string, options: ArgumentForm, command: Command) =>
       submitJoint(io, command, { type: "rule", prefix: argumentIn(text, options, "PREFIX"), kind: null }),
     );
@@ -63,7 +63,7 @@ export function ruleCommand(io: Io): Command {
     .argument("<size>", "quota size, such as 1GiB; 'none' removes the quota", (size) =>
       /^none$/i.test(size) ? "none" : parseSize(size),
     )
-    .helpTail({
+    .helpText({
       notes:
         "A party's usage is the size of each value that it wrote last, plus 8 bytes per key byte and 2 KiB per key and per lease.\n" +
         "With a default quota, each party is also limited to a share of the history, and clients without a party cannot add data.",
@@ -75,7 +75,7 @@ export function ruleCommand(io: Io): Command {
     );
   return new Command("rule")
     .description("manage prefix rules and party quotas")
-    .helpTail({ examples: ["kv rule list", "kv rule set names/ owned --shared --propose"] })
+    .helpText({ examples: ["kv rule list", "kv rule set names/ owned --shared --propose"] })
     .addCommand(set)
     .addCommand(remove)
     .addCommand(quota)
@@ -85,7 +85,7 @@ export function ruleCommand(io: Io): Command {
 function listCommand(io: Io): Command {
   return new Command("list")
     .description("list the rules, the quotas and each party's usage")
-    .helpTail({
+    .helpText({
       json:
         '{"rules":[{"prefix":{"text","hex"},"kind","shared"}],"quotas":[{"party","bytes"}],"usage":[{"party" or null,"quotaBytes" or null,' +
         '"usedBytes","keys","valueBytes","leases","historyChanges","historyBytes"}]}; a rule may also have "perFolder" or "numbered"; a successor also has "inherited":{"bytes","keys","leases"}',

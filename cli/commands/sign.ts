@@ -41,7 +41,7 @@ export function signCommand(io: Io): Command {
     .option(...VALUES_OPTION)
     .addOption(forceOption())
     .addOption(withoutOption())
-    .helpTail({
+    .helpText({
       notes:
         "The command shows what would change, and adds your signature to the file, which contains no private keys. For an exported proposal,\n" +
         "it works offline and needs only cluster.json and admin.key; submit the approval with kv proposal import. A --sign-only file is\n" +

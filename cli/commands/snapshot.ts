@@ -34,7 +34,7 @@ const JSON_NOTES =
 export function snapshotCommand(io: Io): Command {
   return new Command("snapshot")
     .description("save, verify, salvage and dump snapshots of the cluster's state")
-    .helpTail({
+    .helpText({
       examples: ["kv snapshot save backup.qsnap", "kv snapshot verify backup.qsnap --cluster cluster.json"],
     })
     .addCommand(saveCommand(io))
@@ -48,7 +48,7 @@ function saveCommand(io: Io): Command {
     .description("save a snapshot of the running cluster, without interrupting it")
     .argument("<file>", "file to write (it replaces only this cluster's snapshot), a pipe or a device, or - for stdout")
     .option("--stale", "accept a snapshot that may lack acknowledged writes; this is faster, and needs no quorum")
-    .helpTail({
+    .helpText({
       notes:
         "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
         "acknowledged before the command started. If no quorum of replicas confirms that, or their states differ, the exit code is 3:\n" +
@@ -120,7 +120,7 @@ function verifyCommand(io: Io): Command {
       new Option("--current", "reject such a snapshot; this is the default").conflicts(["formerView", "anyCluster"]),
     )
     .addOption(anyClusterOption("snapshot"))
-    .helpTail({
+    .helpText({
       notes:
         "The command recomputes the whole state and checks the signatures of f+1 replicas. The exit code is 2 if the file is invalid,\n" +
         "and 4 if it is unproven (signed by only one replica) or relies on replaced keys. The snapshot must belong to the cluster in\n" +
@@ -162,7 +162,7 @@ function salvageCommand(io: Io): Command {
       "--base <file>",
       "earlier snapshot to extend with the replica's certified log; the result is proven, and no key is needed",
     )
-    .helpTail({
+    .helpText({
       notes:
         "Without --base the file is unproven: the others must trust this replica for every value and grant. If the log does not reach\n" +
         "back to the base, or the view has changed since, --base fails with exit code 4. No file proves that the newest writes are in it.\n" +
@@ -188,7 +188,7 @@ function dumpCommand(io: Io): Command {
     .description("print the settings, grants, names and keys in a snapshot file as JSON lines")
     .argument("<file>", "file that kv snapshot save or salvage wrote, a pipe, or - for stdin")
     .option("--any-cluster", "ignore --cluster and $KV_CLUSTER, and trust the cluster file in the snapshot")
-    .helpTail({
+    .helpText({
       notes:
         "The command verifies the file first, as kv snapshot verify does, and warns if it is unproven or not current. The same content\n" +
         "always produces the same lines in the same order, so a diff of two dumps shows what has changed. The time and instance are\n" +

@@ -147,7 +147,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       "with --watch: exit after this many reports",
       integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     )
-    .helpTail(HELP)
+    .helpText(HELP)
     .action(async (options: StatusOptions, command: Command) => {
       const { globals, format } = globalsAndFormat(command, ["simple", "table", "json"]);
       if (!options.watch) refuseWatchOptions(options);

@@ -67,7 +67,7 @@ export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("txn"))
     .description("execute a transaction read from standard input")
     .addOption(receiptOption())
-    .helpTail(HELP)
+    .helpText(HELP)
     .action(async (options: ReceiptOption & JointOptions, command: Command) => {
       const { format } = globalsAndFormat(command, ["simple", "json", "table"]);
       if (io.stdin.isTTY) writeErr(io, "kv: reading the transaction from the terminal; end it with Ctrl-D\n");

@@ -27,7 +27,7 @@ export function uiCommand(io: Io): Command {
         .default(0, "any free port"),
     )
     .option("--no-open", "print the URL without opening a browser")
-    .helpTail({
+    .helpText({
       notes:
         "The page connects directly to the replicas with your client key and verifies their responses. It can also fetch receipts and\n" +
         "check files, like kv verify. The URL contains a secret token, so do not share it.\n" +

@@ -12,7 +12,7 @@ export function verifyCommand(io: Io): Command {
     .option("--former-view", "accept a file whose proof relies on replica keys that have been replaced")
     .addOption(new Option("--current", "reject such a file; this is the default").conflicts("formerView"))
     .option("--evidence <file>", "if receipts contradict each other, write the evidence to this new file")
-    .helpTail({
+    .helpText({
       notes:
         "The command needs only the cluster file, and no key. It also reads CLUSTER.views, so that replaced keys cannot sign for a\n" +
         "later time, and takes names from charter.json. It compares the receipts with each other, and names the replicas that signed a\n" +

@@ -48,7 +48,7 @@ import { planOutcome, viewJson, viewText } from "../view/text.ts";
 export function viewCommand(io: Io): Command {
   return new Command("view")
     .description("show or change the cluster membership and level")
-    .helpTail({
+    .helpText({
       notes:
         "A view is the list of replicas and the number of them that must agree. Each change creates a new view: it adds, removes,\n" +
         "replaces or moves one replica, or changes its keys, f or the administrators. Changes need an administrator key. Clients\n" +
@@ -76,7 +76,7 @@ function showCommand(io: Io): Command {
       "print only the members' keys, for other programs that verify receipts; works offline if you give a view number",
       integerIn({ min: 0, max: 0xffff_ffff }),
     )
-    .helpTail({
+    .helpText({
       notes:
         "This command needs the key of a client with rights, or an administrator key (--identity admin.key). Without a key, use kv view fetch.",
       json:
@@ -113,7 +113,7 @@ function showCommand(io: Io): Command {
 function fetchCommand(io: Io): Command {
   return new Command("fetch")
     .description("fetch and verify the later views, without a key, and save them next to the cluster file")
-    .helpTail({
+    .helpText({
       notes:
         "kv verify needs the later views to reject replaced keys. They are verified against the cluster file, and saved as\n" +
         "CLUSTER.views. The exit code is 3 unless a quorum of the newest view reports that it knows no later one.",
@@ -151,7 +151,7 @@ function proposable(name: string, description: string, examples: readonly string
       parseValidityMs,
     )
     .option(...SIGN_ONLY_OPTION)
-    .helpTail({
+    .helpText({
       notes: "If too few replicas would be running afterwards, the command needs --force.",
       json:
         '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +
@@ -343,7 +343,7 @@ function upgradeCommand(io: Io): Command {
     .option("--dry-run", "show what the change would do without applying it")
     .option("--yes", "do not ask for confirmation");
   return withPropose(command)
-    .helpTail({
+    .helpText({
       notes:
         "The level determines which commands all replicas can execute. First install the new release on every replica, then raise the\n" +
         "level. Until then, a replica can be rolled back to the earlier release; afterwards it cannot. A replica that does not support\n" +

@@ -106,7 +106,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
     )
     .addOption(stampsOption())
     .addOption(base64Option())
-    .helpTail(HELP)
+    .helpText(HELP)
     .action(async (_key: unknown, _words: unknown, options: WatchCommandOptions, command: Command) => {
       const globals = globalsOf(command);
       const { own, after: words } = wordsOf(command);

@@ -15,7 +15,7 @@ import { inheritedText, ruleJson } from "./rule.ts";
 export function whoamiCommand(io: Io): Command {
   return new Command("whoami")
     .description("show this client's name, party, rights and quota")
-    .helpTail({
+    .helpText({
       json:
         '{"id","name","party","isMain","parent","read","write","expiresMs","usage","rules","hasPolicy","parties","clients"}; ' +
         "prefixes, usage and rules have the same format as in kv rule list",

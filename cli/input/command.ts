@@ -12,8 +12,21 @@ export function takesAnyBytes(what: Argument | Option): boolean {
   return takesBytes.has(what);
 }
 
+/** What a command's help has besides its arguments and options. terminal/help.ts lays it out. */
+export interface HelpParts {
+  /** The most useful first. The options that they use count as common. */
+  readonly examples: readonly string[];
+  /** Common options that no example uses. */
+  readonly common?: readonly string[];
+  readonly notes?: string;
+  /** The form of the output with `-o json`. */
+  readonly json?: string;
+}
+
 /** A command of `kv`. */
 export class Command extends Parser {
+  helpParts: HelpParts = { examples: [] };
+
   bytesArgument(name: string, description: string): this {
     const argument = new Argument(name, description);
     takesBytes.add(argument);
@@ -26,14 +39,9 @@ export class Command extends Parser {
     return this.addOption(parse ? option.argParser(parse) : option);
   }
 
-  /** The end of the command's help: notes, the form of its JSON output, and examples. */
-  helpTail(parts: { json?: string; notes?: string; examples: readonly string[] }): this {
-    const blocks = [
-      parts.notes === undefined ? "" : `\n${parts.notes}\n`,
-      parts.json === undefined ? "" : `\nWith -o json (stable): ${parts.json}\n`,
-      `\nExamples:\n${parts.examples.map((example) => `  $ ${example}`).join("\n")}`,
-    ];
-    return this.addHelpText("after", blocks.join(""));
+  helpText(parts: HelpParts): this {
+    this.helpParts = parts;
+    return this;
   }
 }
 

@@ -59,7 +59,7 @@ export function setAddressesCommand(io: Io): Command {
     .option(...SIGN_ONLY_OPTION)
     .addOption(new Option("--propose", "refused with the reason").hideHelp())
     .addOption(new Option("--yes", "ignored; this command never asks for confirmation").hideHelp())
-    .helpTail({
+    .helpText({
       notes:
         "If a quorum is still reachable, use kv view set-address instead. This command writes the list next to the cluster file\n" +
         "(cluster.json.addresses). Copy it next to the cluster file of every replica and every client, then start the replicas. All of\n" +

@@ -202,12 +202,16 @@ describe("kv help", () => {
     ...verb.commands.map((below) => [verb.name(), below.name()]),
   ]);
 
-  test.each(verbs)("kv %s --help ends with examples", async (verb) => {
+  const examplesIn = (help: string): string[] =>
+    [...help.matchAll(/^(?:Examples|More examples):\n((?:.+\n)+)/gm)].flatMap(([, lines = ""]) =>
+      lines.trimEnd().split("\n"),
+    );
+
+  test.each(verbs)("kv %s --help has examples and the global options", async (verb) => {
     const { code, out, err } = await kv([verb, "--help"]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
-    const [, ...sections] = out.split("\nExamples:\n");
-    expect(sections).toHaveLength(1);
-    for (const line of sections.join().trimEnd().split("\n")) expect(line).toMatch(/^ {2}\$ .*\bkv /);
+    expect(out.split("\nExamples:\n")).toHaveLength(2);
+    for (const line of examplesIn(out)) expect(line).toMatch(/^ {2}\$ .*\bkv /);
     expect(out).toContain("--timeout <duration>");
   });
 
@@ -221,8 +225,7 @@ describe("kv help", () => {
   test.each(paths.map((path) => [path.join(" "), path] as const))(
     "every example in kv %s --help is a valid command line",
     async (_, path) => {
-      const lines = ((await helpOf(path)).split("\nExamples:\n")[1] ?? "").trimEnd().split("\n");
-      for (const line of lines) {
+      for (const line of examplesIn(await helpOf(path))) {
         for (const part of line.slice(4).split(/ \| | && /)) {
           const id = "00000000075bcd15";
           const words = (part.split(" > ")[0] ?? "").trim().replace("$id", id).split(" ");
@@ -250,7 +253,7 @@ describe("kv help", () => {
     expect(shown.map((command) => command.name()).sort()).toEqual(wanted.join(" ").split(" ").sort());
   });
 
-  test("puts every command in a group, with the everyday commands first", async () => {
+  test("puts every command in a group", async () => {
     const shown = all.createHelp().visibleCommands(all);
     expect(shown.filter((command) => command.helpGroup() === "").map((command) => command.name())).toEqual([]);
     const help = await helpOf([]);
@@ -260,10 +263,47 @@ describe("kv help", () => {
       const section = sections.find((each) => each.startsWith(`${command.helpGroup()}\n`));
       expect(section, command.name()).toContain(`\n  ${command.name()} `);
     }
-    expect(sections[sections.findIndex((each) => each.startsWith("Options:")) + 1]).toMatch(
-      /^Read and write keys:\n {2}put .*\n {2}get .*\n {2}delete /,
-    );
   });
+
+  const headingsIn = (help: string): string[] =>
+    help.match(/^(?:Arguments|Commands|Exit codes|[\w ]*(?:[Ee]xamples|[Oo]ptions))(?=:$)/gm) ?? [];
+  const optionsIn = (help: string): string[] => help.match(/(?<=^ {2}(?:-\w, )?)--[\w-]+/gm) ?? [];
+  const firstScreen = (help: string): string[] => help.split("\n").slice(0, 24);
+
+  test("the first screen of kv --help has the everyday commands, examples and the way to more help", async () => {
+    const help = await helpOf([]);
+    const lines = firstScreen(help);
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
+    const screen = lines.join("\n");
+    expect(screen.match(/(?<=^ {2})[a-z]+/gm)?.join(" ")).toBe("dev put get delete list range watch status ui");
+    expect(screen).toContain("\n  $ kv put greeting hello\n");
+    expect(screen).toContain("kv COMMAND --help");
+    expect(headingsIn(help)).toEqual(["Examples", "Options", "Exit codes"]);
+  });
+
+  test("kv put --help has its examples and common options before the rare and the global ones", async () => {
+    const help = await helpOf(["put"]);
+    const order = ["Examples", "Arguments", "Common options", "Other options", "More examples", "Global options"];
+    expect(headingsIn(help)).toEqual(order);
+    expect(optionsIn(firstScreen(help).join("\n"))).toEqual(expect.arrayContaining(["--ttl", "--file", "--if-absent"]));
+    const [common = "", other = ""] = help.split("\nOther options:\n");
+    expect(optionsIn(common)).toContain("--if-revision");
+    expect(optionsIn(other).slice(0, 2)).toEqual(["--base64", "--admin-key"]);
+  });
+
+  test.each(paths.map((path) => [path.join(" "), path] as const))(
+    "kv %s --help begins with an example, and lists each option once",
+    async (_, path) => {
+      const help = await helpOf(path);
+      expect(headingsIn(help)[0]).toBe("Examples");
+      expect(firstScreen(help)).toContainEqual(expect.stringMatching(/^ {2}\$ /));
+      const verb = all.commands.find((each) => each.name() === path[0]);
+      const command = verb?.commands.find((each) => each.name() === path[1]) ?? verb;
+      const options = [...(command?.options ?? []), ...all.options].filter(({ hidden }) => !hidden);
+      const listed = help.split("\n\n").filter((section) => /^[\w ]*[Oo]ptions:\n/.test(section));
+      expect(optionsIn(listed.join("\n")).sort()).toEqual([...options.map(({ long }) => long), "--help"].sort());
+    },
+  );
 
   test.each([
     ["get", "--revision"],

@@ -51,6 +51,7 @@ function helpsOf(name: string, command: Command, shared: readonly Option[]): Hel
   const visible = formatter.visibleOptions(command);
   let text = "";
   command.configureHelp({
+    ...command.configureHelp(),
     showGlobalOptions: false,
     helpWidth: HELP_WIDTH,
     visibleOptions: () => visible.filter((option) => !isShared(option)),

@@ -198,7 +198,8 @@ function localized(example: string): string {
 }
 
 function examplesOf({ text }: Help): string[] {
-  return sectionOf(text, "Examples").map((example) => localized(example.replace(/^\$ /, "")));
+  const examples = [...sectionOf(text, "Examples"), ...sectionOf(text, "More examples")];
+  return examples.map((example) => localized(example.replace(/^\$ /, "")));
 }
 
 function caseOf(example: string): Case {
