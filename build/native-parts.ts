@@ -40,9 +40,9 @@ export const IN_SODIUM: readonly Part[] = [
 /** It is part of the path of the licence, so the build fails if classic-level moves to another version. */
 const LEVELDB_VERSION = "1.20";
 
-/** Describes a package that npm installs next to this one. */
+/** Describes a package that is packed whole, in the `node_modules` folder of this one. */
 export function describeDependency(folder: string): Part {
-  const described = { ...packageAt(folder), properties: { source: "installed by npm, not bundled" } };
+  const described = { ...packageAt(folder), properties: { source: "packed unchanged in node_modules" } };
   if (described.name !== "classic-level") return described;
   const levelDb = part("LevelDB", `google/leveldb@v${LEVELDB_VERSION}`, "BSD-3-Clause", [
     join(folder, `deps/leveldb/leveldb-${LEVELDB_VERSION}/LICENSE`),

@@ -74,9 +74,7 @@ function project(programs: readonly string[], compilerOptions: { skipLibCheck: b
   const names = programs.map((_, index) => `program${index}.ts`);
   for (const path of packed) cpSync(join(root, path), join(folder, "node_modules/quorate", path));
   mkdirSync(join(folder, "node_modules/@types"));
-  for (const name of ["@types/node", ...Object.keys(manifest().dependencies)]) {
-    symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name));
-  }
+  symlinkSync(join(root, "node_modules/@types/node"), join(folder, "node_modules/@types/node"));
   const options = { target: "ES2023", module: "NodeNext", strict: true, types: ["node"], ...compilerOptions };
   writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module" }));
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions: options, files: names }));
@@ -187,7 +185,7 @@ test("every file that package.json exports is in the package", () => {
 test("the built files import only Node.js built-ins and native dependencies", () => {
   const needed = new Set<string>();
   for (const path of packed) {
-    if (!/\.c?js$/.test(path)) continue;
+    if (!/\.c?js$/.test(path) || path.startsWith("node_modules/")) continue;
     const text = readFileSync(join(root, path), "utf8");
     const asked = text.matchAll(
       /^(?:import|export|\}) ?(?:.* from )?"([^"\n]+)";$|\b(?:import|require)\("([^"\n]+)"\)/gm,
@@ -227,7 +225,7 @@ test("the package's SBOM and licence notices list the bundled libraries, and omi
   expect(packed).toContain("dist/sbom.cdx.json");
 });
 
-test("the package's SBOM lists LevelDB, Snappy and every package that npm installs with it", () => {
+test("the package's SBOM lists LevelDB, Snappy and every package that comes with it", () => {
   const parts = declared(join(root, "dist"));
   const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as {
     packages: Record<string, { version: string; dev?: true }>;
@@ -241,6 +239,15 @@ test("the package's SBOM lists LevelDB, Snappy and every package that npm instal
   ]);
 });
 
+test("the package contains its dependencies, so that no package manager is asked to run their install scripts", () => {
+  const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as {
+    packages: Record<string, { dev?: true }>;
+  };
+  const needed = Object.entries(packages).filter(([path, { dev }]) => path !== "" && !dev);
+  expect(packed).toEqual(expect.arrayContaining(needed.map(([path]) => `${path}/package.json`)));
+  expect(packed).toContain("node_modules/classic-level/prebuilds/linux-x64/classic-level.node");
+});
+
 test("the default server package has libsodium, but no uWebSockets.js", async () => {
   const cwd = temporaryFolder();
   const script = pathToFileURL(join(root, "build/pack-server.ts"));
@@ -248,7 +255,8 @@ test("the default server package has libsodium, but no uWebSockets.js", async ()
   const { code, stdout, stderr } = await run(script, ["linux-x64"], { cwd, timeoutMs: COMPILE_MS_MAX });
   expect(code, stderr).toBe(0);
   const files = execFileSync("tar", ["-xvzf", stdout.trim()], { cwd, encoding: "utf8" });
-  expect(files.match(/\w+\.node$/gm)).toEqual(["sodium_linux_x64.node"]);
+  expect(files.match(/(?<=^package\/dist\/.*\/)\w+\.node$/gm)).toEqual(["sodium_linux_x64.node"]);
+  expect(files).toContain("package/node_modules/classic-level/prebuilds/linux-x64/classic-level.node");
   const names = [...declared(join(cwd, "package/dist")).keys()];
   expect(names).toContain("libsodium");
   expect(names).not.toContain("uWebSockets.js");
@@ -288,11 +296,19 @@ test("the server package's build takes uWebSockets.js from the --uws option, and
 test("the prepare script builds on npm install and npm pack, but npx reuses an existing build", async () => {
   const cwd = temporaryFolder();
   const { prepare } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).scripts;
-  cpSync(join(root, "build/is-built.mjs"), join(cwd, "build/is-built.mjs"));
+  for (const path of ["build/is-built.mjs", "build/prepare.mjs"]) cpSync(join(root, path), join(cwd, path));
+  mkdirSync(join(cwd, "tool"));
+  writeFileSync(join(cwd, "tool/package.json"), '{"name":"esbuild","version":"1.0.0"}');
   const scripts = { prepare, build: "mkdir -p dist && echo built >>dist/LICENSES.txt" };
   writeFileSync(
     join(cwd, "package.json"),
-    JSON.stringify({ name: "stand-in", version: "1.0.0", bin: { kv: "kv.js" }, scripts }),
+    JSON.stringify({
+      name: "stand-in",
+      version: "1.0.0",
+      bin: { kv: "kv.js" },
+      scripts,
+      devDependencies: { esbuild: "file:tool" },
+    }),
   );
   writeFileSync(join(cwd, "kv.js"), "#!/usr/bin/env node\n", { mode: 0o755 });
   const buildsAfter = (...args: string[]): number => {
@@ -301,4 +317,27 @@ test("the prepare script builds on npm install and npm pack, but npx reuses an e
     return readFileSync(join(cwd, "dist/LICENSES.txt"), "utf8").split("built").length - 1;
   };
   expect([["install"], ["exec", "--", "kv"], ["pack"]].map((args) => buildsAfter(...args))).toEqual([1, 1, 2]);
+}, 300_000);
+
+test("the prepare script builds a checkout that is below node_modules and lacks its dependencies, as Bun's is", () => {
+  const cwd = join(temporaryFolder(), "node_modules/stand-in");
+  cpSync(join(root, "build/prepare.mjs"), join(cwd, "build/prepare.mjs"));
+  const build = 'import { cpSync } from "node:fs"; cpSync("engine" as string, "dist", { recursive: true });';
+  writeFileSync(join(cwd, "build/bundle.ts"), build);
+  mkdirSync(join(cwd, "engine"));
+  writeFileSync(join(cwd, "engine/package.json"), '{"name":"engine","version":"1.0.0"}');
+  execFileSync("tar", ["-czf", "engine.tgz", "engine"], { cwd });
+  const needs = { dependencies: { engine: "file:engine.tgz" }, bundleDependencies: ["engine"] };
+  const scripts = { build: "node build/bundle.ts" };
+  writeFileSync(join(cwd, "package.json"), JSON.stringify({ name: "stand-in", type: "module", scripts, ...needs }));
+  const env = { PATH: process.env.PATH, HOME: temporaryFolder(), npm_config_offline: "true" };
+  execFileSync("npm", ["install", "--package-lock-only", "--no-audit"], { cwd, env, stdio: "pipe" });
+  // `npm install -g` sets this variable.
+  execFileSync(process.execPath, ["build/prepare.mjs"], {
+    cwd,
+    env: { ...env, npm_config_global: "true" },
+    stdio: "pipe",
+  });
+  for (const folder of ["dist", "node_modules/engine"])
+    expect(readFileSync(join(cwd, folder, "package.json"), "utf8")).toContain("engine");
 }, 300_000);
