@@ -31,7 +31,7 @@ export interface ServiceState {
   adopt?(counter: CommandCounter): void;
   /** The memory that the service may use for caches. It is lower in a small heap, and falls as the heap fills. */
   readonly cacheBytesMax?: number | undefined;
-  /** The stored bytes, not a copy. The caller must not change them. */
+  /** The stored bytes, never in a `Buffer`. They may not be a copy, so the caller must not change them. */
   get(key: string): Uint8Array | undefined;
   /** Copies `value`: the caller may reuse its buffer. */
   set(key: string, value: Uint8Array): void;

@@ -2,7 +2,7 @@
  * The replicated state as a service sees it. Every key of a service enters the state here, and becomes the name of an
  * entry. Names are latin1, because the disk and the checkpoints keep one byte for each character.
  */
-import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, latin1, ownCopyOf } from "../../protocol/base/bytes.ts";
 import { Malformed } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { CommandCounter, NamedEntries, ServiceState } from "./contract.ts";
@@ -51,8 +51,16 @@ export class ServiceSpace implements ServiceState {
     this.#state.hasStore = true;
   }
 
+  /**
+   * The disk gives a part of a Buffer, and memory a part of a slab. A service that could tell them apart, as
+   * `toString` and many encoders do, would compute other results on another replica. The store reads too many values to
+   * copy each.
+   */
   get(key: string): Uint8Array | undefined {
-    return this.#state.get(this.#nameOf(key));
+    const value = this.#state.get(this.#nameOf(key));
+    if (value === undefined) return undefined;
+    if (!this.adopted) return ownCopyOf(value);
+    return Buffer.isBuffer(value) ? new Uint8Array(value.buffer, value.byteOffset, value.length) : value;
   }
 
   set(key: string, value: Uint8Array): void {

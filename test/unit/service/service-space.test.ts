@@ -3,7 +3,9 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { EMPTY, textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import type { ServiceFactory, ServiceState } from "../../../server/service/contract.ts";
-import { kvService } from "../../../server/service/kv-service.ts";
+import { KvService, kvService } from "../../../server/service/kv-service.ts";
+import { ServiceSpace } from "../../../server/service/service-space.ts";
+import { ReplicatedState } from "../../../server/service/state.ts";
 import { LEVEL_12, LEVEL_13 } from "../../support/levels.ts";
 import { Bench, request } from "./fixtures.ts";
 
@@ -41,6 +43,28 @@ test("every string is a key of its own, has a latin1 name, and is loaded again",
       expect(keys.map((each) => textOf(state.get(each) ?? EMPTY))).toEqual(keys.map((_, at) => `${at}`));
     }),
   );
+});
+
+/** Reads one value from the disk, then from the cache, and then as a change that is not written yet. */
+function readEveryWay(prepare: (state: ServiceState) => unknown = () => {}): Uint8Array[] {
+  // Like LevelDB's: a part of a Buffer.
+  const disk = new Map([["kread", Buffer.from("checksum and a value of some length").subarray(13)]]);
+  const state = new ServiceSpace(new ReplicatedState(disk), () => LEVEL_13);
+  prepare(state);
+  state.set("other", new Uint8Array(20));
+  state.set("written", utf8("a value of some length"));
+  return ["read", "read", "written"].map((key) => state.get(key) as Uint8Array);
+}
+
+test("a service cannot tell by a value whether the replica had it in memory", () => {
+  const shapes = readEveryWay().map((value) => [JSON.stringify(value), new Uint8Array(value.buffer)]);
+  const value = utf8("a value of some length");
+  expect(shapes).toEqual(Array(3).fill([JSON.stringify(value), value]));
+});
+
+test("a service around the store gets the same class of value from the disk and from memory", () => {
+  const values = readEveryWay((state) => new KvService(state));
+  expect(values.map(({ constructor: made }) => made)).toEqual(Array(3).fill(Uint8Array));
 });
 
 test("latin1 keys are loaded first, and each kind in order", () => {
