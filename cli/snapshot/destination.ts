@@ -6,8 +6,8 @@ import { pipeline } from "node:stream/promises";
 import { FEW_INODES, lacksInodes } from "../../platform/disk-space.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { decode } from "../../protocol/base/codec.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
-import { imageHeaderSchema } from "../../protocol/ordering/messages.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { decodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
 import { SNAPSHOT_MAGIC, SnapshotReader } from "../../server/snapshot/file.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { inTmpdir } from "../local/scratch-space.ts";
@@ -63,20 +63,28 @@ export function refuseOtherFile(to: Destination, clusterId: string): void {
 /** The destination may be the last backup from before writes were lost. @throws CommandExit (refused) */
 export async function refuseOlderState(to: Destination, instance: number): Promise<void> {
   if (to.type !== "file" || !statOf(to.path)?.size) return;
-  const held = await checkpointIn(to.path).catch(() => 0);
+  const held = await lastInstanceIn(to.path);
   if (held <= instance) return;
   const why = `${to.path} has a newer state (instance ${held}) than the cluster can prove (${instance})`;
   throw new CommandExit(EXIT.REFUSED, `${why}, so it will not be overwritten; keep it, and choose another file`);
 }
 
-async function checkpointIn(path: string): Promise<number> {
-  const reader = await SnapshotReader.open(path);
+/** The end of the file's log, or else its checkpoint. A damaged file counts as far as it can be read. */
+async function lastInstanceIn(path: string): Promise<number> {
+  let last = 0;
+  let reader: SnapshotReader | undefined;
   try {
-    for await (const { kind, bytes } of reader.records())
-      if (kind === "header") return decode(imageHeaderSchema, bytes).instance;
-    return 0;
+    reader = await SnapshotReader.open(path);
+    for await (const { kind, bytes } of reader.reread()) {
+      if (kind === "header") last = decode(imageHeaderSchema, bytes).instance;
+      const log = kind === "history" ? decodeMessage(bytes) : null;
+      if (log && !isRejection(log) && log.type === "HISTORY") last += log.batches.length;
+    }
+    return last;
+  } catch {
+    return last;
   } finally {
-    await reader.close();
+    await reader?.close();
   }
 }
 

@@ -84,6 +84,17 @@ test.each<[Doubt | null, string[]]>([
   expect([(await save(doubt, [newer, ...flags])).code, readFileSync(newer, "hex")]).toEqual([4, before]);
 });
 
+test.for([
+  [1, 0],
+  [2, 4],
+] as const)("a save of instance 1 over a backup whose log ends at %i exits with %i", async ([end, code]) => {
+  const history = History.of(keys).put("a", "1").put("b", "2").put("c", "3");
+  await history.writeSnapshot(path, { checkpoint: 0, end, roots: { 0: end, 1: end } });
+  const before = readFileSync(path, "hex");
+  const saved = await save("unconfirmed", [path, "--stale"]);
+  expect([saved.code, readFileSync(path, "hex") === before]).toEqual([code, code !== 0]);
+});
+
 test("an unconfirmed snapshot founds a cluster only with --stale", async () => {
   await save("unconfirmed", [path]);
   const init = [
