@@ -118,6 +118,7 @@ function snapshotInCharter(old: Foundable, options: FoundOptions, parties: reado
     ...{ unproven: options.unproven === true, formerView: options.formerView === true },
     revisionOffset: revisionOffsetFor(parties, old.summary.revision),
     ...(old.keepsLeases && { keepsLeases: true as const }),
+    ...(old.hasOrphans && { hasOrphans: true as const }),
   };
 }
 

@@ -6,6 +6,7 @@
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { bytesOf, type Digest, fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { isQueued } from "../../protocol/store/lock-queue.ts";
+import { isOrphan } from "../../server/snapshot/restored-leases.ts";
 import type { SnapshotContents, SnapshotSummary, VerifiedSnapshot } from "../../server/snapshot/verify.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -26,6 +27,8 @@ export interface Foundable {
   readonly known: KnownViews | null;
   /** Whether the new cluster begins with keys that have a lease. */
   readonly keepsLeases: boolean;
+  /** Whether the snapshot has keys of locks without a lease, which the new cluster creates anew. */
+  readonly hasOrphans: boolean;
   /** What becomes of the keys with a lease, in sentences. */
   readonly leaseNotes: readonly string[];
   /** Those of the `prefixes` under which the snapshot has a key. */
@@ -80,10 +83,11 @@ export async function foundable(
 function leasedKeysOf(
   { summary, contents }: VerifiedSnapshot,
   { skips }: { readonly skips: boolean },
-): Pick<Foundable, "keepsLeases" | "leaseNotes"> {
+): Pick<Foundable, "keepsLeases" | "hasOrphans" | "leaseNotes"> {
   const cluster = latin1(fromHex(summary.clusterFile.clusterId)) as Digest;
-  const [ofLocks, others] = [new NamedKeys(), new NamedKeys()];
-  for (const [key, { lease }] of summary.leased > 0 ? contents.keys() : []) {
+  const [ofLocks, orphans, others] = [new NamedKeys(), new NamedKeys(), new NamedKeys()];
+  for (const [key, { lease }] of contents.keys()) {
+    if (isOrphan(cluster, key, lease)) orphans.add(bytesOf(key));
     if (lease !== "") (isQueued(cluster, key, lease) ? ofLocks : others).add(bytesOf(key));
   }
   const leaseNotes: string[] = [];
@@ -93,5 +97,7 @@ function leasedKeysOf(
   }
   if (ofLocks.count > 0)
     leaseNotes.push(`the restore leaves out ${ofLocks} of locks and elections, or named like them`);
-  return { keepsLeases: others.count > 0 && !skips, leaseNotes };
+  if (orphans.count > 0)
+    leaseNotes.push(`the restore gives new revisions to ${orphans} without a lease, but named like the key of a lock`);
+  return { keepsLeases: others.count > 0 && !skips, hasOrphans: orphans.count > 0, leaseNotes };
 }

@@ -71,6 +71,7 @@ export function restoredSettings(snapshot: Foundable, chosen: Chosen): Restored 
     lines.push(`as in the old cluster, the replicas ${historyText(history)}`);
   }
   if (snapshot.keepsLeases) keeps.push("leases");
+  if (snapshot.hasOrphans) keeps.push("orphans");
   return { options, keeps, lines: [...lines, ...snapshot.leaseNotes] };
 }
 

@@ -80,6 +80,8 @@ const charterSchema = z.strictObject({
       revisionOffset: z.optional(revisionOffsetSchema),
       /** Without this, the keys with a lease are left out. */
       keepsLeases: z.optional(z.literal(true)),
+      /** The keys of locks that have no lease are created anew. */
+      hasOrphans: z.optional(z.literal(true)),
     }),
   ),
   /** The names of the snapshot's clients. They grant no rights, but preserve key ownership. */

@@ -188,13 +188,17 @@ export async function originEntries(
   const keeps = keptBy(crypto, cluster.origin);
   const keepsLeases = charter ? charter.snapshot?.keepsLeases : keeps.includes("leases");
   const old = latin1(fromHex((charter?.snapshot ?? cluster.origin)?.clusterId ?? "")) as Digest;
-  const leases = keepsLeases ? { old, founded: cluster.id } : undefined;
+  const hasOrphans = charter ? charter.snapshot?.hasOrphans : keeps.includes("orphans");
+  const clusters = { old, founded: cluster.id };
+  const leases = keepsLeases ? clusters : undefined;
+  const orphans = hasOrphans ? clusters : undefined;
   const revision = origin.summary.revision + revisionOffset;
   const added = charter ? charterEntries(crypto, charter, revision) : keptSettings(origin, keeps);
   const keys = added.flatMap(([name]) => (name.startsWith(SERVICE_SPACE) ? name.slice(SERVICE_SPACE.length) : []));
   // The empty key stands for the store's revision.
   const written = new Set(keys.filter((key) => key !== ""));
-  const store = await newestEntries(origin, { newLevel: charter?.settings.level, revisionOffset, written, leases });
+  const newLevel = charter?.settings.level;
+  const store = await newestEntries(origin, { newLevel, revisionOffset, written, leases, orphans });
   return merged(added, store, false);
 }
 

@@ -8,8 +8,11 @@ import { Writer } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ClusterOrigin } from "../../protocol/membership/cluster.ts";
 
-/** Besides the permanent keys: the encryption requirement, the limits of the history, and the keys with a lease. */
-const KEPT = ["encryption", "history", "leases"] as const;
+/**
+ * Besides the permanent keys: the encryption requirement, the limits of the history, and the keys with a lease. With
+ * "orphans", the keys of locks that have no lease are created anew.
+ */
+const KEPT = ["encryption", "history", "leases", "orphans"] as const;
 export type Kept = (typeof KEPT)[number];
 
 type Marked = Pick<ClusterOrigin, "root" | "snapshot">;

@@ -40,6 +40,8 @@ interface Options {
   readonly written?: ReadonlySet<string>;
   /** Without this, the keys with a lease are left out. */
   readonly leases?: RestoredClusters | undefined;
+  /** With this or `leases`, the keys of locks that have no lease are created anew. */
+  readonly orphans?: RestoredClusters | undefined;
 }
 
 const UNCHANGED = { set: () => undefined, delete: () => undefined };
@@ -68,7 +70,9 @@ function* generateEntries(
   const { newLevel = level, revisionOffset, written = new Set() } = options;
   const get = (name: string): Uint8Array | undefined => state.get(name);
   const revision = last + revisionOffset;
-  const leases = options.leases && new RestoredLeases(oldLeases, options.leases, { keys: contents.keys(), revision });
+  const clusters = options.leases ?? options.orphans;
+  const keepsLeases = options.leases !== undefined;
+  const leases = clusters && new RestoredLeases(oldLeases, clusters, { keys: contents.keys(), revision, keepsLeases });
   const counted = new CountedEntries({ ...UNCHANGED, get });
   counted.include(SERVICE_SPACE);
   for (const key of written) counted.include(SERVICE_SPACE + key);

@@ -25,9 +25,23 @@ interface RestoredStore {
   readonly keys: Iterable<readonly [key: string, version: Version]>;
   /** The new cluster's first revision. */
   readonly revision: number;
+  /** If false, the keys with a lease stay out. */
+  readonly keepsLeases: boolean;
+}
+
+/** The shortest way to write an id that the replicas chose. */
+const LEASE_ID_DIGITS = 16;
+
+/** Whether a key is in a lock's queue without a lease, as after a plain put by its holder. */
+export function isOrphan(cluster: Digest, key: string, lease: string): boolean {
+  // Most keys are ruled out by their length, which is much faster than parsing them.
+  const mayNameLease = lease === "" && key.length - key.lastIndexOf("/") > LEASE_ID_DIGITS;
+  // A new revision could make a void offer count again.
+  return mayNameLease && !key.startsWith(OFFER_PREFIX) && isQueued(cluster, key, "");
 }
 
 export class RestoredLeases {
+  readonly #keepsLeases: boolean;
   readonly #old: LeaseTable;
   readonly #oldCluster: Digest;
   readonly #entries = new Map<string, Uint8Array>();
@@ -42,6 +56,7 @@ export class RestoredLeases {
   readonly #anew = new Map<string, { readonly revision: number; readonly former: number }>();
 
   constructor(old: LeaseTable, clusters: RestoredClusters, store: RestoredStore) {
+    this.#keepsLeases = store.keepsLeases;
     this.#old = old;
     this.#oldCluster = clusters.old;
     this.#numberAnew(store);
@@ -72,6 +87,7 @@ export class RestoredLeases {
   }
 
   #keptLease(key: string, { lease }: Version): Lease | undefined {
+    if (!this.#keepsLeases) return undefined;
     // Only a forged state lacks the lease of a key that has one.
     return lease === "" || isQueued(this.#oldCluster, key, lease) ? undefined : this.#old.get(lease);
   }
@@ -82,7 +98,7 @@ export class RestoredLeases {
     for (const [key, version] of keys) {
       const lease = this.#keptLease(key, version);
       // A new revision could make a void offer count again.
-      if (lease && !key.startsWith(OFFER_PREFIX))
+      if (lease ? !key.startsWith(OFFER_PREFIX) : isOrphan(this.#oldCluster, key, version.lease))
         held.push({ key, created: version.createRevision, former: version.modRevision });
     }
     held.sort((a, b) => a.created - b.created);

@@ -262,6 +262,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "restore-revives-orphan-guard",
+    breaks: "authorization",
+    rule: "11: a restore creates a lock's key without a lease anew",
+    foundBy: "test/unit/cli/party/refound.test.ts",
+    file: "server/snapshot/restored-leases.ts",
+    find: "isOrphan(this.#oldCluster, key, version.lease)",
+    replace: "false",
+  },
+  {
     name: "unmarked-founding-keeps-leases",
     breaks: "verification",
     rule: "11: the first state has leased keys only if the founding is marked so",

@@ -13,6 +13,7 @@ import { byRole, partyFileText, signPartyFile } from "../../../../protocol/gover
 import { type ClusterOrigin, clusterOf } from "../../../../protocol/membership/cluster.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { DEFAULT_RETENTION } from "../../../../protocol/ordering/settings.ts";
+import { reservedId } from "../../../../protocol/store/lease-ids.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { readClusterFile } from "../../../../server/config.ts";
 import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
@@ -271,6 +272,24 @@ describe("a snapshot with keys that have a lease", () => {
     expect(out + err).toContain("leaves out 1 key (t) with a TTL or lease");
     expect(readFileSync(parties.folder.in(file), "utf8")).not.toMatch(/leases/i);
     expect(await keysOf(dir)).toEqual(["a", "z"]);
+  });
+
+  describe.for([
+    ["alone", [], []],
+    ["with a leased key", ["t"], []],
+    ["with a skipped leased key", ["t"], ["--leased-keys", "skip"]],
+  ] as const)("and a lock's key that was put without its lease, %s", ([, leased, options]) => {
+    test.for(FOUNDINGS)("%s creates that key anew, so that its holder's guard fails", async ([, found, dir]) => {
+      const orphan = `lock/${hex(reservedId(keys.cluster.id, 0))}`;
+      truth = truth.put(orphan, "holder");
+      await saveWithLease(...leased);
+      const { out, err } = await found(...options);
+      const { executor, keys: restored } = await parties.start(dir);
+      expect([...restored().keys()]).toEqual(["a", orphan, ...(options.length > 0 ? [] : leased), "z"]);
+      expect(restored().get(orphan)?.createRevision).toBeGreaterThanOrEqual(executor.revision - 1);
+      expect([restored().get(orphan)?.lease, restored().get("z")?.createRevision]).toEqual(["", 2]);
+      expect(out + err).toContain(`gives new revisions to 1 key (${orphan})`);
+    });
   });
 
   test("the genesis digest covers what the cluster file keeps", async () => {
