@@ -10,7 +10,6 @@ import { clientIdOf, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { encodeAddedGrant } from "../../protocol/governance/added-clients.ts";
 import type { Charter } from "../../protocol/governance/charter.ts";
-import { partyOf } from "../../protocol/governance/names.ts";
 import type { Party } from "../../protocol/governance/party-file.ts";
 import { revisionOffsetAt, rotationOf } from "../../protocol/membership/cluster.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -204,11 +203,11 @@ function refuseOldKeys(
   parties: readonly Party[],
 ): void {
   const oldKeys = signingKeysIn(chain);
-  const stale = parties.find(({ name, replica, admin, client }) => {
+  const stale = parties.find(({ replica, admin, client }) => {
     const id = clientIdOf(nodeCrypto, client);
-    // Reject a client key that was revoked or belonged to another party: it would inherit that key's data.
-    const isForeign = grants.isFinal(id) || partyOf(names.get(id) ?? name) !== name;
-    return isForeign || [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey)));
+    // An old client key would inherit that key's data, and get a main client's rights even if it is dropped.
+    const isOld = grants.isListed(id) || names.has(id);
+    return isOld || [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey)));
   });
   if (!stale) return;
   const todo = "omit it, or have that party create a new one with kv party init";

@@ -199,6 +199,17 @@ test("kv party found rejects a lowered level, an outdated party file, and anothe
   expect(await refusal({ client: main.identity }, ...from)).toMatch(/^2 .*of dave has keys of the old cluster/);
 });
 
+test.for([main, shop])("kv party found refuses a party file with the old key of its own client $name", async (old) => {
+  const parties = copy();
+  const { name, level, address } = readParty(parties.file("alice")).file;
+  const identities = { ...byRole(() => newIdentity(crypto)), client: old.identity };
+  writeFileSync(parties.file("alice"), partyFileText(signPartyFile(crypto, { name, level, address }, identities)));
+  const { code, err } = await parties.foundWith("bob", ...from, "--keep", "--drop-client", hex(old.id));
+  const rights = code === 0 ? (await parties.start("bob")).executor.governed.grants.rightsOf(old.id, 0) : null;
+  expect([rights?.read, code]).toEqual([undefined, 2]);
+  expect(err).toContain("the party file of alice has keys of the old cluster");
+});
+
 test("kv init --from-snapshot takes their owners from keys only with --without owners", async () => {
   const init = ["init", "--dir", made.folder.in("restored"), ...from];
   expect(await kv(init)).toMatchObject({ code: 2, err: expect.stringMatching(/lose their owners.*--without owners/) });
