@@ -25,7 +25,7 @@ import { oneLine } from "./terminal/text.ts";
 
 const EXIT_CODES = `Exit codes:
   0  the job is done, and the answer is yes
-  1  key not found
+  1  the answer is no: a key is not found, or --exit-code finds a difference
   2  invalid usage or input
   3  no quorum or timeout
   4  refused by the cluster: failed condition, exceeded limit or missing permission; or a file that is not valid

@@ -114,13 +114,13 @@ export async function readerOf(input: ImportFile): Promise<Reader> {
 export function openFile(file: string): ImportFile {
   try {
     const stat = statSync(file);
-    if (stat.isDirectory()) throw usageError(`file ${file} is a directory; specify a file of JSON lines`);
+    if (stat.isDirectory()) throw usageError(`file ${file} is a directory; specify a file`);
     return { stream: createReadStream(file), bytesTotal: stat.isFile() ? stat.size : null };
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
     const why = code === "ENOENT" ? "does not exist" : `cannot be read ${systemCause(error)}`;
-    throw usageError(`file ${file} ${why}; specify a file of JSON lines, or - for stdin`);
+    throw usageError(`file ${file} ${why}; specify a file, or - for stdin`);
   }
 }
 

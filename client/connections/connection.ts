@@ -88,7 +88,11 @@ export const EXPIRED: ConnectionFault = { ...NO_GRANT, message: "the rights of t
 export const FOREIGN: ConnectionFault = mismatch("it belongs to another cluster");
 
 function mismatch(what: string): ConnectionFault {
-  return { code: "CLUSTER_MISMATCH", message: `${what}; use this cluster's cluster.json`, definite: true };
+  return {
+    code: "CLUSTER_MISMATCH",
+    message: `${what}; use the cluster.json of the cluster that runs there`,
+    definite: true,
+  };
 }
 
 export interface ConnectionEvents {
