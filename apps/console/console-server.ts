@@ -84,6 +84,8 @@ export async function openConsole(options: ConsoleOptions): Promise<GuardedServe
   await follow();
   const reports = new StatusReports(cluster, askerOf(cluster.file.clusterId, own), follow);
   const governance = new GovernanceAnswers(cluster, own);
+  // The page derives the key of its drafts from its client key, so a reload must get the same one.
+  const guest = newIdentity(nodeCrypto);
   let policy = contentPolicy(await knownMembers(cluster));
   const server = await openGuarded({
     port,
@@ -100,7 +102,7 @@ export async function openConsole(options: ConsoleOptions): Promise<GuardedServe
       if (read) return json(await read);
       switch (`${request.method} ${request.path}`) {
         case "GET /api/cluster":
-          return json(await clusterAnswer(cluster, await pageKey(cluster, identity), store));
+          return json(await clusterAnswer(cluster, await pageKey(cluster, identity, guest), store));
         case "GET /api/status":
           // This process, or another kv, may have stored a view with other members.
           policy = contentPolicy(await knownMembers(cluster));
@@ -155,16 +157,16 @@ function devControlOf(cluster: ClusterChoice): DevControl | null {
 
 /**
  * The browser never gets an administrator's key. It gets the first available key file: the user's own key unless it is
- * an administrator key, client.key next to the cluster file, or a new key if the cluster is open. Otherwise null.
+ * an administrator key, client.key next to the cluster file, or `guest` if the cluster is open. Otherwise null.
  * @throws QuorateError of `readIdentityFile`, for the user's own key
  */
-async function pageKey(cluster: ClusterChoice, identity: string): Promise<string | null> {
+async function pageKey(cluster: ClusterChoice, identity: string, guest: Identity): Promise<string | null> {
   const chain = await knownChain(cluster);
   const beside = join(dirname(cluster.path), "client.key");
   const keys =
     (await clientKeysIn(identity, chain)) ??
     (existsSync(beside) ? await clientKeysIn(beside, chain).catch(unlessUnusable) : null) ??
-    (cluster.file.clients === "open" ? newIdentity(nodeCrypto) : null);
+    (cluster.file.clients === "open" ? guest : null);
   return keys && keyFileText("client", keys);
 }
 

@@ -74,6 +74,14 @@ export function tell(element: Element, text: string): void {
   set(element, "hidden", text === "");
 }
 
+/** If `change` hides or removes the focused element, the focus goes to the first of `successors` that is visible. */
+export function keepFocus(successors: readonly (HTMLElement | null)[], change: () => void): void {
+  const focused = document.activeElement;
+  change();
+  if (focused?.checkVisibility() === false)
+    successors.find((element) => element?.checkVisibility())?.focus({ preventScroll: true });
+}
+
 export function pause(milliseconds: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }

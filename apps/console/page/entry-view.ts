@@ -1,48 +1,39 @@
 /**
  * Shows and edits one key. Guarantees:
- * - A change or deletion happens only if nobody else has changed the key since the user saw it.
+ * - A change or deletion replaces only a version that the page shows.
  * - A key keeps its lease.
- * - Typed text disappears only when the user saves, deletes the key, or discards the text.
+ * - Typed text stays in its field until the store has exactly these bytes, or the user confirms that it may go.
  */
 
-import {
-  ConflictError,
-  type Entry,
-  type KeyEntry,
-  type Put,
-  UnknownOutcomeError,
-  type Whoami,
-} from "../../../client/browser.ts";
-import { bytesOf, latin1, utf8 } from "../../../protocol/base/bytes.ts";
-import { storedRule } from "../../../protocol/governance/rule-forms.ts";
-import { isPolicyKey, OFFER_PREFIX, owningKey, RuleFinder, ruleName } from "../../../protocol/governance/rules.ts";
-import { keyText } from "../../../protocol/store/refusal-text.ts";
-import { button, make, patch, pause, set, tell, time, write } from "./dom.ts";
+import { ConflictError, type Entry, UnknownOutcomeError, type Whoami } from "../../../client/browser.ts";
+import { latin1, sameBytes, utf8 } from "../../../protocol/base/bytes.ts";
+import { button, keepFocus, make, patch, pause, set, tell, time, write } from "./dom.ts";
+import type { Draft } from "./drafts.ts";
+import { type EditRights, editRightsOf, readClaim } from "./edit-rights.ts";
 import { formattedJson } from "./formatted-json.ts";
+import { Question } from "./question.ts";
 import type { Store } from "./store.ts";
 import { onPaste, ValueField } from "./value-field.ts";
-import { keyLine, shownValue, sizeText } from "./value-text.ts";
+import { keyLine, sizeText } from "./value-text.ts";
 import { VersionsView } from "./versions-view.ts";
 
 const READ_AGAIN_MS = 1_000;
 const LATE = "The cluster did not respond in time. The change may still take effect, so check the key again later.";
+const NOTHING = new Uint8Array();
+/** If the rights cannot be read, every edit is offered, and the replicas decide. */
+const UNKNOWN_RIGHTS: EditRights = { save: true, delete: true, text: "", command: null };
 
 interface Context {
   /** The text of the search field, used as the prefix of a new key. */
   readonly prefix: string;
   /** The address to go to after a deletion. */
   readonly list: string;
+  /** Unsaved text from before a reload. */
+  readonly draft: Draft | null;
   changed(): void;
-  /** Called when `unsaved` may have changed. */
-  typed(): void;
+  /** Called with null if nothing is unsaved. */
+  typed(draft: Draft | null): void;
   created(key: Uint8Array): void;
-}
-
-/** The version that the user sees; a change may replace only this one. */
-interface Base {
-  /** 0 if the key does not exist. */
-  readonly revision: bigint;
-  readonly lease: Put<Uint8Array>["lease"];
 }
 
 export class EntryView {
@@ -69,36 +60,42 @@ export class EntryView {
     this.#json,
   );
   readonly #rule = make("div", { class: "rule" });
-  readonly #value = new ValueField((why) => tell(this.#said, why));
+  readonly #value = new ValueField("value", "Value", (why) => tell(this.#said, why));
   readonly #said = make("p", { class: "problem", role: "alert", hidden: true });
   /** Separate from `#said`, so that a failed read does not hide the outcome of a write. */
   readonly #unread = make("p", { class: "problem", role: "alert", hidden: true });
   readonly #save = make("button", { type: "submit", class: "primary" }, "Save");
-  readonly #delete = button("Delete", () => this.#askToDelete(this.#doomed === null ? this.#base.revision : null));
-  /** Apart from `#delete`, so that a double click cannot confirm. */
-  readonly #confirm = make("div", { class: "actions", role: "alert" });
-  readonly #theirs = button("Show the new value", () => void this.#read({ replace: true }), { hidden: true });
-  readonly #discard = button("Discard my text", () => this.#discardPressed(), { hidden: true });
-  /** The user's text from before the field was replaced with another client's value. */
-  readonly #mine = make("textarea", { id: "mine", readonly: true, rows: 6 });
-  readonly #aside = make(
+  readonly #delete = new Question("Delete", () => this.#askToDelete());
+  readonly #discard = new Question("Discard my text", () => ["Your text is not saved.", () => this.#forgetTyped()]);
+  readonly #conflictText = make("p", { class: "problem", role: "alert" });
+  readonly #theirs = new ValueField("theirs", "Stored value", () => undefined);
+  /** Apart from `#save`, so that a click that was meant for the old version cannot replace the new one. */
+  readonly #overwrite = button("Save my text anyway", () => void this.#write(this.#revision), { class: "primary" });
+  readonly #conflict = make(
     "div",
-    { class: "mine", hidden: true },
-    make("label", { for: "mine" }, "Your unsaved text"),
-    this.#mine,
+    { class: "conflict" },
+    this.#conflictText,
+    this.#theirs.label,
+    this.#theirs.element,
+    this.#overwrite,
   );
   readonly #versions: VersionsView | null;
-  #key: Uint8Array | null;
-  #base: Base = { revision: 0n, lease: null };
+  /** Null for a new key. */
+  readonly #key: Uint8Array | null;
+  /** The version that the page shows: null if the key does not exist, and undefined before the first read. */
+  #entry: Entry<Uint8Array> | null | undefined;
+  /** The revision that the text in the field is based on; 0 if the key did not exist. */
+  #base = 0n;
+  /** The value of the last save, until a read shows it. Its response may be late, or lost. */
+  #sent: Uint8Array | null = null;
+  #isBusy = false;
   /** False if only the beginning of the value is shown. */
   #complete = true;
   #name0 = "";
-  /** The revision whose deletion the user is asked to confirm. */
-  #doomed: bigint | null = null;
-  /** Null if it cannot be read; every edit is then offered. */
   readonly #me: Promise<Whoami | null>;
-  #allowed = { save: true, delete: true };
-  #editsAsked = 0;
+  /** Null until they are read; Save and Delete are not offered before. */
+  #rights: EditRights | null = null;
+  #rightsAsked = 0;
   #reading = Promise.resolve(true);
 
   constructor(store: Store, key: Uint8Array | null, context: Context) {
@@ -109,6 +106,7 @@ export class EntryView {
     this.#versions = key && new VersionsView(store, key);
     const title = key ? make("h2", { class: "key", tabindex: -1 }, keyLine(key, 4_096)) : make("h2", {}, "New key");
     this.#start = key ? title : this.#name;
+    this.#theirs.input.readOnly = true;
     const form = make(
       "form",
       {},
@@ -118,41 +116,49 @@ export class EntryView {
       this.#value.element,
       this.#said,
       this.#unread,
-      make("div", { class: "actions" }, this.#save, this.#theirs, this.#discard, key ? this.#delete : null),
-      this.#confirm,
-      this.#aside,
+      this.#conflict,
+      make("div", { class: "actions" }, this.#save, this.#discard.button, key ? this.#delete.button : null),
+      this.#discard.element,
+      this.#delete.element,
       this.#formatted,
     );
-    form.addEventListener("input", () => this.#noteTyped());
+    form.addEventListener("input", () => {
+      // A question covers only the text that the user had when it was asked.
+      for (const question of [this.#discard, this.#delete]) question.withdraw();
+      this.#update();
+    });
     form.addEventListener("submit", (event) => {
       event.preventDefault();
-      void this.#write();
+      if (!this.#hasConflict) void this.#write(this.#base);
     });
-    this.element = make(
-      "section",
-      { class: "entry" },
-      title,
-      this.#about,
-      this.#lease,
-      form,
-      this.#versions?.element ?? null,
-    );
-    if (key) {
-      // Editing is disabled until the first read, because an edit needs a base version.
-      this.#value.input.readOnly = true;
-      set(this.#save, "disabled", true);
-      void this.#follow(key);
-    } else {
-      write(this.#about, "The key is written only if it does not exist yet.");
-      this.#name.value = context.prefix;
-      this.#name0 = this.#name.value;
-      this.#name.addEventListener("input", () => void this.#showEdits(null));
-      onPaste(this.#name, (text) => {
-        const hasBreak = /[\r\n]/.test(text);
-        tell(this.#said, hasBreak ? "Nothing was pasted: the key has a line break. Remove it, or use kv put." : "");
-        return hasBreak;
-      });
-    }
+    const versions = this.#versions?.element ?? null;
+    this.element = make("section", { class: "entry" }, title, this.#about, this.#lease, form, versions);
+    if (context.draft) this.#value.restore(context.draft);
+    if (key) this.#base = BigInt(context.draft?.base ?? 0);
+    else this.#startNewKey();
+    this.#draw();
+    if (key) void this.#follow(key);
+  }
+
+  #startNewKey(): void {
+    write(this.#about, "The key is written only if it does not exist yet.");
+    this.#name0 = this.#context.prefix;
+    this.#name.value = this.#context.draft?.name ?? this.#name0;
+    this.#name.addEventListener("input", () => this.#renamed());
+    onPaste(this.#name, (text) => {
+      const hasBreak = /[\r\n]/.test(text);
+      tell(this.#said, hasBreak ? "Nothing was pasted: the key has a line break. Remove it, or use kv put." : "");
+      return hasBreak;
+    });
+    this.#value.show(NOTHING, { keepsText: true });
+    this.#rights = UNKNOWN_RIGHTS;
+    this.#renamed();
+  }
+
+  #renamed(): void {
+    this.#entry = undefined;
+    this.#base = 0n;
+    void this.#readRights();
   }
 
   focus(): void {
@@ -163,28 +169,60 @@ export class EntryView {
     this.#stop.abort();
   }
 
-  get unsaved(): boolean {
-    return this.#value.edited || this.#mine.value !== "" || this.#name.value !== this.#name0;
+  get #revision(): bigint {
+    return this.#entry?.modRevision ?? 0n;
   }
 
-  #noteTyped(): void {
-    set(this.#discard, "hidden", !this.unsaved);
-    set(this.#aside, "hidden", this.#mine.value === "");
-    this.#context.typed();
+  /** A text that differs from a save in flight is unsaved, even if it is the old value again. */
+  get #isUnsaved(): boolean {
+    const differs = this.#sent !== null && !this.#value.has(this.#sent);
+    return this.#value.edited || differs || this.#name.value !== this.#name0;
   }
 
-  #discardPressed(): void {
-    this.#forgetTyped();
-    tell(this.#said, "");
-    void this.#read();
-    this.focus();
+  get #hasConflict(): boolean {
+    return this.#entry !== undefined && this.#revision !== this.#base;
+  }
+
+  /** Call this after each change of the text or of the state. */
+  #update(): void {
+    if (this.#stop.signal.aborted) return;
+    if (this.#key && this.#entry !== undefined && !this.#isUnsaved) this.#base = this.#revision;
+    this.#draw();
+    const draft = { ...this.#value.shown, name: this.#name.value, base: String(this.#base) };
+    this.#context.typed(this.#isUnsaved ? draft : null);
+  }
+
+  #draw(): void {
+    const maySave = this.#rights?.save === true;
+    // A truncated value must not be saved: the rest would be lost.
+    const isWhole = this.#complete || this.#isUnsaved;
+    const isFixed = this.#entry === undefined || this.#rights?.save === false || !isWhole;
+    keepFocus([this.#save, this.#value.input], () => {
+      this.#value.input.readOnly = this.#key !== null && !this.#isUnsaved && isFixed;
+      set(this.#save, "hidden", !maySave || !isWhole);
+      // The attribute `disabled` would take the focus away.
+      set(this.#save, "aria-disabled", (this.#isBusy || this.#hasConflict) && "true");
+      set(this.#overwrite, "aria-disabled", this.#isBusy && "true");
+      set(this.#overwrite, "hidden", !maySave);
+      set(this.#delete.button, "hidden", !this.#rights?.delete || !this.#entry);
+      if (!this.#isUnsaved) this.#discard.withdraw();
+      set(this.#discard.button, "hidden", !this.#isUnsaved);
+      set(this.#conflict, "hidden", !this.#hasConflict);
+    });
+    if (!this.#hasConflict) return;
+    const changed = `Someone else ${this.#entry ? "changed" : "deleted"} this key in the meantime.`;
+    write(this.#conflictText, `${this.#key ? changed : "This key already exists."} Your text is not saved.`);
+    for (const part of [this.#theirs.label, this.#theirs.element]) set(part, "hidden", !this.#entry);
   }
 
   #forgetTyped(): void {
+    this.#sent = null;
     this.#value.discard();
     this.#name.value = this.#name0;
-    this.#mine.value = "";
-    this.#noteTyped();
+    if (!this.#key) this.#renamed();
+    tell(this.#said, "");
+    this.#value.input.focus({ preventScroll: true });
+    this.#update();
   }
 
   #tellUnread(why: string | null): void {
@@ -192,9 +230,9 @@ export class EntryView {
   }
 
   /** One read at a time, so that a late answer never replaces a newer one. Returns false on failure. */
-  #read({ replace } = { replace: false }): Promise<boolean> {
+  #read(key: Uint8Array): Promise<boolean> {
     this.#reading = this.#reading.then(async () => {
-      const problem = await this.#readNow(replace).then(
+      const problem = await this.#readNow(key).then(
         () => null,
         (error: Error) => error.message,
       );
@@ -204,106 +242,77 @@ export class EntryView {
     return this.#reading;
   }
 
-  async #readWithRetries(): Promise<void> {
-    while (!this.#stop.signal.aborted && !(await this.#read())) await pause(READ_AGAIN_MS);
+  async #readWithRetries(key: Uint8Array): Promise<void> {
+    while (!this.#stop.signal.aborted && !(await this.#read(key))) await pause(READ_AGAIN_MS);
   }
 
-  /** An edited value is overwritten only with `replace`. */
-  async #readNow(replace: boolean): Promise<void> {
-    const key = this.#key;
-    if (!key) return;
+  async #readNow(key: Uint8Array): Promise<void> {
     const entry = await this.#store.kv.get(key, { stamps: true });
     if (this.#stop.signal.aborted) return;
-    const revision = entry?.modRevision ?? 0n;
-    if (revision !== this.#doomed) this.#askToDelete(null);
-    // The new value may be the user's own, if the response to the save is late.
-    const isTyped = entry !== null && this.#value.shows(shownValue(entry.value));
-    if (this.#value.edited && !isTyped && !replace) {
-      if (revision !== this.#base.revision) this.#tellConflict(entry !== null);
-      return;
-    }
-    if (this.#value.edited && !isTyped) this.#mine.value += `${this.#mine.value && "\n\n"}${this.#value.shown.text}`;
-    this.#show(entry);
-    this.#noteTyped();
-    void this.#showEdits(entry);
-    await this.#readVersions();
-  }
-
-  async #showEdits(entry: Entry<Uint8Array> | null): Promise<void> {
-    const { kv, command } = this.#store;
-    const asked = ++this.#editsAsked;
-    const me = await this.#me;
-    if (!me) return;
-    // Reading the owner takes an ordered request, so the value does not wait for it.
-    const owned = entry && me.hasPolicy ? await kv.get(entry.keyBytes, { owner: true }).catch(() => undefined) : entry;
-    if (owned === undefined) return;
-    const key = latin1(this.#key ?? utf8(this.#name.value));
-    const offer = entry && me.hasPolicy ? await kv.get(bytesOf(OFFER_PREFIX + key)).catch(() => null) : null;
-    if (asked !== this.#editsAsked) return;
-    const offeredTo = entry && offer && offer.modRevision >= entry.modRevision ? latin1(offer.value) : null;
-    const { isJoint, mayEdit, mayTake, text } = editsOf(me, key, owned, offeredTo);
-    // The key is untrusted, so it is shown in the command only if it has no shell metacharacters.
-    const put = `put ${/^\w[\w./:@+-]*$/.test(key) ? key : "KEY"} VALUE --propose`;
-    patch(this.#rule, [make("p", {}, text), isJoint ? command("To propose a change:", put) : null]);
-    this.#allowed = { save: mayEdit || mayTake, delete: mayEdit };
-    this.#offerEdits(entry);
-  }
-
-  #offerEdits(entry: Entry<Uint8Array> | null): void {
-    set(this.#save, "hidden", !this.#allowed.save);
-    set(this.#delete, "hidden", !this.#allowed.delete || !entry);
-    if (this.#key) this.#value.input.readOnly = !this.#allowed.save || !this.#complete;
+    if (this.#entry === undefined || this.#entry?.modRevision !== entry?.modRevision) this.#show(entry);
+    void this.#readRights();
+    await this.#readVersions(key);
   }
 
   #show(entry: Entry<Uint8Array> | null): void {
-    tell(this.#said, "");
-    set(this.#theirs, "hidden", true);
-    this.#base = { revision: entry?.modRevision ?? 0n, lease: null };
-    const shown = this.#value.show(entry?.value ?? new Uint8Array());
-    const complete = shown.form !== "hex" || shown.complete;
-    this.#complete = complete;
-    this.#offerEdits(entry);
-    set(this.#save, "disabled", !complete);
+    const value = entry?.value ?? NOTHING;
+    const keepsText = this.#isUnsaved && !(entry && this.#value.has(value));
+    const isOwn = entry !== null && this.#sent !== null && sameBytes(value, this.#sent);
+    this.#entry = entry;
+    if (isOwn) [this.#base, this.#sent] = [this.#revision, null];
+    if (!keepsText) this.#sent = null;
+    if (isOwn || !keepsText) tell(this.#said, "");
+    this.#delete.withdraw();
+    this.#theirs.show(value);
+    const shown = this.#value.show(value, { keepsText });
+    this.#complete = shown.form !== "hex" || shown.complete;
     const json = shown.form === "hex" ? null : formattedJson(shown.text);
     write(this.#json, json ?? "");
     set(this.#formatted, "hidden", json === null);
-    set(this.#lease, "hidden", true);
+    this.#update();
     if (!entry) {
+      set(this.#lease, "hidden", true);
       write(this.#about, "This key no longer exists. Saving creates it again.");
       return;
     }
-    const part = complete ? "" : " · only the beginning is shown";
-    const { value, modRevision, version } = entry;
-    const about = `revision ${modRevision} · version ${version} · ${sizeText(value.length)}${part}`;
+    const part = this.#complete ? "" : " · only the beginning is shown";
+    const about = `revision ${entry.modRevision} · version ${entry.version} · ${sizeText(value.length)}${part}`;
     this.#about.replaceChildren(about, this.#store.stamps.line(entry) ?? "");
   }
 
-  /** The key's lease is available only from its version history. */
-  async #readVersions(): Promise<void> {
-    const versions = await this.#versions?.read();
-    for (const version of versions ?? []) {
-      if (version.type === "put" && version.revision === this.#base.revision) {
-        this.#base = { revision: version.revision, lease: version.lease };
-        void this.#showLease(version.lease);
-      }
-    }
+  /** Reading the owner takes an ordered request, so the value does not wait for it. */
+  async #readRights(): Promise<void> {
+    const asked = ++this.#rightsAsked;
+    const me = await this.#me;
+    const key = latin1(this.#key ?? utf8(this.#name.value));
+    const claim = me && key !== "" ? await readClaim(this.#store.kv, me, key).catch(() => undefined) : undefined;
+    if (asked !== this.#rightsAsked) return;
+    const exists = Boolean(this.#entry);
+    this.#rights = me && claim !== undefined ? editRightsOf(me, key, { exists, claim }) : UNKNOWN_RIGHTS;
+    const { text, command } = this.#rights;
+    patch(this.#rule, [make("p", {}, text), command && this.#store.command(...command)]);
+    this.#draw();
   }
 
-  async #showLease(lease: string | null): Promise<void> {
-    if (lease === null || this.#key === null) return;
-    const about = `Lease ${lease}: the key is deleted when it ends.`;
-    write(this.#lease, about);
-    set(this.#lease, "hidden", false);
-    const entry = await this.#store.kv.get(this.#key, { timeLeft: true }).catch(() => null);
-    const leftMs = entry?.modRevision === this.#base.revision ? (entry.timeLeftMs ?? null) : null;
-    if (leftMs === null || this.#base.lease !== lease) return;
-    this.#lease.replaceChildren(`${about} Unless it is renewed: `, time(Date.now() + leftMs));
+  /** The id of the key's lease is available only from its version history. */
+  async #readVersions(key: Uint8Array): Promise<void> {
+    const version = (await this.#versions?.read())?.find(({ revision }) => revision === this.#revision);
+    const lease = version?.type === "put" ? version.lease : null;
+    tell(this.#lease, lease === null ? "" : `Lease ${lease}: the key is deleted when it ends.`);
+    if (lease !== null) void this.#showTimeLeft(key);
+  }
+
+  async #showTimeLeft(key: Uint8Array): Promise<void> {
+    const about = this.#lease.textContent;
+    const entry = await this.#store.kv.get(key, { timeLeft: true }).catch(() => null);
+    const leftMs = entry?.modRevision === this.#revision ? (entry.timeLeftMs ?? null) : null;
+    if (leftMs !== null) this.#lease.replaceChildren(`${about} Unless it is renewed: `, time(Date.now() + leftMs));
   }
 
   /** Reads the key now and after each change. */
   async #follow(key: Uint8Array): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      await this.#readWithRetries();
+      await this.#readWithRetries(key);
       // A watch that starts during an outage times out.
       await this.#watch(key).catch(() => undefined);
       await pause(READ_AGAIN_MS);
@@ -320,108 +329,92 @@ export class EntryView {
       signal: this.#stop.signal,
     })) {
       // The key may have changed between the first read and the beginning of the watch.
-      const changed = change.type === "progress" ? !begun : change.revision > this.#base.revision;
+      const changed = change.type === "progress" ? !begun : change.revision > this.#revision;
       begun = true;
-      if (changed) await this.#readWithRetries();
+      if (changed) await this.#readWithRetries(key);
     }
   }
 
-  #tellConflict(exists: boolean): void {
-    tell(
-      this.#said,
-      `Someone else ${exists ? "changed" : "deleted"} this key in the meantime. Your text is not saved.`,
-    );
-    write(this.#theirs, exists ? "Show the new value" : "Continue with an empty key");
-    set(this.#theirs, "hidden", false);
-  }
-
-  async #write(): Promise<void> {
-    const { shown, bytes: value } = this.#value;
+  async #write(ifRevision: bigint): Promise<void> {
+    if (this.#isBusy) return;
+    const value = this.#value.bytes;
     if (!value) {
       tell(this.#said, "This is not a list of hexadecimal bytes, such as 0a ff 10.");
       return;
     }
-    const name = this.#name.value;
-    const key = this.#key ?? new TextEncoder().encode(name);
-    const { revision, lease } = this.#base;
+    const key = this.#key;
+    const put = (to: Uint8Array) => this.#store.kv.put(to, value, { ifRevision, keepTtl: ifRevision !== 0n });
+    if (!key) return await this.#do(() => this.#create(value, put));
     await this.#do(async () => {
-      const saved = await this.#store.kv.put(key, value, {
-        ifRevision: revision,
-        keepTtl: lease !== null,
+      const earlier = this.#sent;
+      this.#sent = value;
+      await put(key).catch(async (error: unknown) => {
+        if (!(error instanceof UnknownOutcomeError) && this.#sent === value) this.#sent = earlier;
+        // An earlier attempt may have stored the value, although it timed out.
+        const isRead = error instanceof ConflictError && (await this.#read(key));
+        if (isRead && this.#entry && sameBytes(this.#entry.value, value)) return;
+        throw error;
       });
-      this.#value.markSaved(shown);
-      this.#mine.value = "";
-      this.#name0 = name;
-      this.#noteTyped();
-      if (!this.#key) return this.#context.created(key);
-      this.#base = { revision: saved.revision, lease };
-      // The user may have typed more in the meantime.
-      if (!this.#value.edited) await this.#read();
+      await this.#read(key);
     });
   }
 
-  /** Null withdraws the question. */
-  #askToDelete(revision: bigint | null): void {
-    const key = this.#key;
-    if (this.#confirm.contains(document.activeElement)) this.#delete.focus();
-    this.#doomed = revision;
-    write(this.#delete, revision === null ? "Delete" : "Keep it");
-    this.#confirm.replaceChildren();
-    if (!key || revision === null) return;
-    const confirm = button("Delete it now", () => void this.#deleteAt(key, revision));
-    this.#confirm.append(confirm, make("p", {}, `This deletes revision ${revision}, and no later one.`));
+  async #create(value: Uint8Array, put: (key: Uint8Array) => Promise<unknown>): Promise<void> {
+    const name = this.#name.value;
+    const key = utf8(name);
+    const failure = await put(key).then(
+      () => null,
+      (error: unknown) => error,
+    );
+    if (failure !== null && !(failure instanceof ConflictError)) throw failure;
+    // The user may have typed more in the meantime, and then stays in this form.
+    const isUnchanged = (): boolean => name === this.#name.value && this.#value.has(value);
+    const entry = failure === null && isUnchanged() ? null : await this.#store.kv.get(key);
+    // An earlier attempt may have created the key, although it timed out.
+    const isStored = entry ? sameBytes(entry.value, value) : failure === null;
+    if (isStored && isUnchanged()) {
+      this.#name0 = name;
+      this.#value.show(value);
+      this.#update();
+      this.#context.created(key);
+    } else if (name === this.#name.value) {
+      this.#entry = entry;
+      this.#base = isStored ? this.#revision : 0n;
+      this.#theirs.show(entry?.value ?? NOTHING);
+      if (!entry) tell(this.#said, "Someone else deleted this key in the meantime. Your text is not saved.");
+      void this.#readRights();
+    }
   }
 
-  async #deleteAt(key: Uint8Array, revision: bigint): Promise<void> {
-    this.#askToDelete(null);
-    await this.#do(async () => {
-      await this.#store.kv.delete(key, { ifRevision: revision });
-      this.#base = { revision: 0n, lease: null };
+  #askToDelete(): [warning: string, act: () => void] {
+    const ifRevision = this.#revision;
+    const { text } = this.#value.shown;
+    const remove = async (): Promise<void> => {
+      if (this.#key) await this.#store.kv.delete(this.#key, { ifRevision });
+      // Text that was typed after the question stays.
+      if (this.#isUnsaved && text !== this.#value.shown.text) return;
       this.#forgetTyped();
       if (this.element.isConnected) location.hash = this.#context.list;
-    });
+    };
+    const also = this.#isUnsaved ? " It also discards your text." : "";
+    return [`This deletes revision ${ifRevision}, and no later one.${also}`, () => void this.#do(remove)];
   }
 
   async #do(work: () => Promise<void>): Promise<void> {
     tell(this.#said, "");
-    set(this.#save, "disabled", true);
+    this.#isBusy = true;
+    this.#draw();
     try {
       await work();
       this.#context.changed();
     } catch (error) {
       if (error instanceof UnknownOutcomeError) tell(this.#said, LATE);
-      else if (!(error instanceof ConflictError)) tell(this.#said, (error as Error).message);
-      else if (!this.#key) tell(this.#said, "This key already exists.");
-      else if (!(await this.#read()) || !this.#value.edited)
-        tell(this.#said, "Someone else changed this key first, so nothing was done.");
+      else if (!(error instanceof ConflictError) || !this.#key) tell(this.#said, (error as Error).message);
+      else if (!(await this.#read(this.#key)) || !this.#isUnsaved)
+        tell(this.#said, "The key was changed first, so this did nothing.");
     } finally {
-      // A truncated value must not be saved: the rest would be lost.
-      set(this.#save, "disabled", this.#value.input.readOnly);
+      this.#isBusy = false;
+      this.#update();
     }
   }
-}
-
-/**
- * Predicts what the replicas let this client do with a key (docs/internals/rules.md, "Rules"). The replicas have the
- * final say.
- * `entry` is null if the key does not exist.
- * `offeredTo` is the value of the key's transfer offer, unless the offer is older than the key.
- */
-function editsOf(me: Whoami, key: string, entry: Pick<KeyEntry, "owner"> | null, offeredTo: string | null = null) {
-  const rule = new RuleFinder(me.rules.map(storedRule)).of(key);
-  const owning = owningKey(rule, key);
-  const owner = owning !== null && entry ? (entry.owner ?? "(none)") : null;
-  const whose = owning === null || owning === key ? "Owner" : `Owner of the folder ${keyText(`${owning}/`)}`;
-  const about = rule
-    ? `Rule: ${ruleName(rule)} for ${keyText(rule.prefix)}. ${owner ? `${whose}: ${owner}. ` : ""}`
-    : "";
-  const isJoint = rule?.kind === "joint" || owner === "(none)" || (me.hasPolicy && isPolicyKey(key));
-  const isFixed = rule?.kind === "append" && owning !== key && (entry !== null || rule.variant === "numbered");
-  const isTaken = isFixed || (owning !== null && (!me.party || (owner ?? me.party) !== me.party));
-  const hasRight = me.write.some((prefix) => key.startsWith(latin1(prefix)));
-  const mayEdit = hasRight && !isJoint && !isTaken;
-  const mayTake =
-    hasRight && !mayEdit && owning === key && owner !== null && offeredTo !== null && offeredTo === me.party;
-  const advice = mayTake ? "This key is offered to your party: save to own it." : "You may not change this key.";
-  return { isJoint, mayEdit, mayTake, text: mayEdit ? about : about + advice };
 }

@@ -1,8 +1,11 @@
 /** The console's key browser: shows the store as folders and keys. */
+import { latin1 } from "../../../protocol/base/bytes.ts";
 import { addressOf, type KeysRoute, routeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
 import { button, make, set, sync, tell, write } from "./dom.ts";
+import type { Draft } from "./drafts.ts";
 import { EntryView } from "./entry-view.ts";
+import { readOwnership } from "./folder-owners.ts";
 import { type Item, parentOf, readFolder } from "./folders.ts";
 import type { Store } from "./store.ts";
 import { keyLine, lineOf, textIn } from "./value-text.ts";
@@ -16,7 +19,7 @@ const TYPING_MS = 150;
 const ALL_KEYS = "all keys";
 
 /** The list that an entry of the browser's history shows, so that Back and a reload return to it. */
-interface Place {
+interface Listing {
   readonly prefix: Uint8Array;
   readonly wanted: number;
 }
@@ -35,13 +38,18 @@ export class KeysView {
   readonly #up = make("a", { class: "up" }, "");
   readonly #draftList = make("ul", { class: "drafts" });
   /** Views with unsaved text, by address. They stay alive while the user looks at something else. */
-  readonly #drafts = new Map<string, EntryView>();
+  readonly #unsaved = new Map<string, EntryView>();
+  readonly #rule = make("p", { class: "quiet", hidden: true });
   readonly #list = make("ul", { class: "keys" });
   readonly #state = make("p", { class: "quiet", role: "status" }, "Reading…");
   readonly #more = button("More", () => this.#morePressed(), { hidden: true });
   readonly #right = make("div", { class: "right" });
   #prefix: Uint8Array = new Uint8Array();
   #wanted = STEP;
+  /** The number of rows that each list had, by its address. */
+  readonly #lengths = new Map<string, number>();
+  /** The address of the list whose owners are being read. */
+  #ownersAsked = "";
   /** The address of the list that is on the screen. */
   #listed = "";
   /** The address that was shown last; empty at first. */
@@ -75,18 +83,26 @@ export class KeysView {
         make("a", { class: "to-changes", href: "#changes" }, "Watch the changes"),
         this.#draftList,
         this.#up,
+        this.#rule,
         this.#state,
         this.#list,
         this.#more,
       ),
       this.#right,
     );
+    this.#showDrafts();
   }
 
-  show(route: KeysRoute): void {
+  /** False on a narrow screen while a key or the changes are open. */
+  get showsList(): boolean {
+    return this.#field.checkVisibility();
+  }
+
+  /** With `isReturn`, the caller restores the focus. */
+  show(route: KeysRoute, { isReturn } = { isReturn: false }): void {
     this.#takeTyped();
     set(this.element, "class", route.type === "keys" ? "browser" : "browser detail");
-    const { prefix, wanted } = (history.state as Place | null) ?? this.#placeOf(route);
+    const { prefix, wanted } = history.state?.prefix ? (history.state as Listing) : this.#listingOf(route);
     this.#prefix = prefix;
     const text = textIn(prefix);
     if (this.#field.value !== text) this.#field.value = text ?? "";
@@ -94,7 +110,7 @@ export class KeysView {
     set(this.#field, "placeholder", text === null ? keyLine(prefix) : ALL_KEYS);
     const isList = route.type === "keys";
     const isTyping = document.activeElement === this.#field;
-    this.#focusOn = isList && !isTyping && this.#address !== "" ? this.#address : null;
+    this.#focusOn = isList && !isTyping && !isReturn && this.#address !== "" ? this.#address : null;
     this.#address = addressOf(route);
     const address = isList || route.type === "changes" ? this.#listAddress : this.#address;
     if (this.#open?.address !== address) this.#openRight(route, address);
@@ -106,15 +122,16 @@ export class KeysView {
     return addressOf({ type: "keys", prefix: this.#prefix });
   }
 
-  #placeOf(route: KeysRoute): Place {
+  #listingOf(route: KeysRoute): Listing {
     // A link that opens a new tab leads to the key's folder, because the client may be unable to read the root.
     const around = route.type === "key" && this.#address === "" ? parentOf(route.key) : this.#prefix;
     const prefix = route.type === "keys" ? route.prefix : around;
-    return { prefix, wanted: addressOf({ type: "keys", prefix }) === this.#listed ? this.#wanted : STEP };
+    return { prefix, wanted: this.#lengths.get(addressOf({ type: "keys", prefix })) ?? STEP };
   }
 
   #remember(wanted: number): void {
-    history.replaceState({ prefix: this.#prefix, wanted } satisfies Place, "");
+    history.replaceState({ prefix: this.#prefix, wanted } satisfies Listing, "");
+    this.#lengths.set(this.#listAddress, wanted);
     this.#read(wanted);
   }
 
@@ -131,26 +148,27 @@ export class KeysView {
   }
 
   #leave(): void {
-    if (this.#open && !this.#drafts.has(this.#open.address)) this.#open.view.close();
+    if (this.#open && !this.#unsaved.has(this.#open.address)) this.#open.view.close();
     this.#open = null;
     this.#right.replaceChildren();
   }
 
-  #noteDraft(address: string, view: EntryView): void {
-    if (view.unsaved) this.#drafts.set(address, view);
-    else if (this.#drafts.get(address) === view) {
-      this.#drafts.delete(address);
+  #noteDraft(address: string, view: EntryView, draft: Draft | null): void {
+    this.#store.drafts.set(address, draft);
+    if (draft) this.#unsaved.set(address, view);
+    else {
+      this.#unsaved.delete(address);
       if (this.#open?.view !== view) view.close();
     }
-    sync(this.#draftList, [...this.#drafts.keys()], {
+    this.#showDrafts();
+  }
+
+  #showDrafts(): void {
+    sync(this.#draftList, this.#store.drafts.addresses, {
       id: (each) => each,
       create: createDraft,
       update: () => undefined,
     });
-  }
-
-  get unsaved(): boolean {
-    return this.#drafts.size > 0;
   }
 
   #takeTyped(): void {
@@ -173,7 +191,7 @@ export class KeysView {
     const list = this.#listAddress;
     const view =
       route.type === "key" || route.type === "new"
-        ? (this.#drafts.get(address) ?? this.#entryView(route, list))
+        ? (this.#unsaved.get(address) ?? this.#entryView(route, list))
         : new ChangesView(this.#store, this.#prefix);
     this.#open = { address, view };
     const back = make("a", { class: "back", href: list }, "Back to the keys");
@@ -185,8 +203,9 @@ export class KeysView {
     const view: EntryView = new EntryView(this.#store, route.type === "key" ? route.key : null, {
       prefix: this.#field.value,
       list,
+      draft: this.#store.drafts.get(addressOf(route)),
       changed: () => this.#open && this.#read(this.#wanted),
-      typed: () => this.#noteDraft(addressOf(route), view),
+      typed: (draft) => this.#noteDraft(addressOf(route), view, draft),
       created: (key) => {
         if (this.#open?.view === view && location.hash === addressOf(route))
           location.hash = addressOf({ type: "key", key });
@@ -227,6 +246,7 @@ export class KeysView {
     if (isKept) return;
     this.#listed = "";
     this.#list.replaceChildren();
+    tell(this.#rule, "");
     set(this.#more, "hidden", true);
     this.#showUp();
   }
@@ -244,9 +264,15 @@ export class KeysView {
   }
 
   #show({ items, more }: { readonly items: readonly Item[]; readonly more: boolean }): void {
+    if (this.#listed !== this.#listAddress) tell(this.#rule, "");
     this.#listed = this.#listAddress;
     this.#showUp();
+    const focused = [...this.#list.children].findIndex((row) => row.contains(document.activeElement));
     sync(this.#list, items, { id: addressOfItem, create: createItem, update: showItem });
+    // The key that had the focus is deleted.
+    if (focused >= 0 && document.activeElement === document.body)
+      this.#list.children[Math.min(focused, items.length - 1)]?.querySelector("a")?.focus({ preventScroll: true });
+    void this.#showOwnership(items);
     this.#mark();
     const none = this.#prefix.length === 0 ? "The store has no keys yet." : "No keys have this prefix.";
     tell(this.#state, items.length === 0 ? none : "");
@@ -256,6 +282,22 @@ export class KeysView {
     if (on === null || document.activeElement === this.#field) return;
     const index = typeof on === "number" ? on : items.findIndex((item) => addressOfItem(item) === on);
     (this.#list.children[index] ?? this.#list.children[0])?.querySelector("a")?.focus();
+  }
+
+  /**
+   * Reading owners takes ordered requests, so the list does not wait for it. The next refresh repeats a failed read.
+   */
+  async #showOwnership(items: readonly Item[]): Promise<void> {
+    const listed = this.#listed;
+    if (this.#ownersAsked === listed) return;
+    this.#ownersAsked = listed;
+    const ownership = await readOwnership(this.#store.kv, this.#prefix, items).catch(() => null);
+    if (this.#ownersAsked === listed) this.#ownersAsked = "";
+    if (!ownership || listed !== this.#listed) return;
+    tell(this.#rule, ownership.text);
+    const notes = new Map(items.map((item) => [addressOfItem(item), ownership.notes.get(latin1(item.keyBytes))]));
+    for (const row of this.#list.querySelectorAll("li"))
+      write(row.querySelector("small") as Element, notes.get(row.dataset.id ?? "") ?? "");
   }
 }
 
@@ -277,7 +319,8 @@ function createDraft(address: string): HTMLElement {
 
 function createItem(item: Item): HTMLElement {
   const name = keyLine(item.keyBytes);
-  return make("li", { class: item.type }, make("a", { href: addressOfItem(item) }, make("b", {}, name), make("span")));
+  const link = make("a", { href: addressOfItem(item) }, make("b", {}, name), make("span"), make("small"));
+  return make("li", { class: item.type }, link);
 }
 
 function showItem(element: HTMLElement, item: Item): void {

@@ -16,11 +16,13 @@ import type { ClusterAnswer, StatusReport } from "../api.ts";
 import { isOfKeys, routeIn } from "./address.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { pause, set, write } from "./dom.ts";
+import { Drafts } from "./drafts.ts";
 import { Series, Throughput } from "./figures.ts";
 import { GovernanceView } from "./governance/governance-view.ts";
 import { commandsWith } from "./governance/parts.ts";
 import { KeysView } from "./keys-view.ts";
 import { pictureOf } from "./picture.ts";
+import { Places } from "./places.ts";
 import { type Measured, measureOrdering, measureStore } from "./probe.ts";
 import { Server, TokenMissing, takeToken, tokenIn } from "./server.ts";
 import { Stamps } from "./stamps.ts";
@@ -98,6 +100,8 @@ class Page {
   readonly #governance: GovernanceView;
   readonly #pending: GovernanceView;
   readonly #verify: VerifyView;
+  readonly #places = new Places(document.querySelector("main") as HTMLElement);
+  #drafts: Drafts | null = null;
   #stamps: Stamps | null = null;
   #kv: Kv<Uint8Array> | null = null;
   #keys: KeysView | null = null;
@@ -135,10 +139,25 @@ class Page {
     const fingerprint = fingerprintOf(clusterOf(portableCrypto, cluster.cluster));
     write(byId("name"), `fingerprint ${fingerprint.slice(0, 9)}…`);
     byId("name").title = fingerprint;
-    addEventListener("hashchange", () => this.#route());
-    addEventListener("beforeunload", (event) => this.#keys?.unsaved && event.preventDefault());
+    addEventListener("hashchange", ({ oldURL }) => this.#navigated(new URL(oldURL).hash));
+    // Closing the tab would lose the drafts, and a page cannot tell that from a reload.
+    addEventListener("beforeunload", (event) => this.#hasDrafts && event.preventDefault());
     document.addEventListener("visibilitychange", () => void (document.hidden || this.#refreshStatus()));
-    this.#route();
+    this.#route({ isReturn: this.#places.restore(location.hash) });
+  }
+
+  get #hasDrafts(): boolean {
+    return Boolean(this.#drafts?.addresses.length);
+  }
+
+  #navigated(from: string): void {
+    this.#places.leave(from);
+    const { type } = routeIn(location.hash);
+    // Only a visited entry of the history has a state. A list also keeps its place when a link leads back to it.
+    const isReturn = (history.state !== null || type === "keys") && this.#places.restore(location.hash);
+    this.#route({ isReturn });
+    const isBesideList = type !== "keys" && isOfKeys(routeIn(from)) && this.#keys?.showsList;
+    if (!isReturn && !isBesideList) scrollTo(0, 0);
   }
 
   async #names(writers: readonly string[]): Promise<ReadonlyMap<string, string>> {
@@ -148,7 +167,7 @@ class Page {
     return new Map(all.flatMap(({ key, name }) => (name ? [[key, name]] : [])));
   }
 
-  #route(): void {
+  #route({ isReturn }: { isReturn: boolean }): void {
     const route = routeIn(location.hash);
     const isKeys = isOfKeys(route);
     const governed = isKeys || route.type === "cluster" || route.type === "verify" ? null : route;
@@ -160,13 +179,15 @@ class Page {
     for (const link of document.querySelectorAll("nav a")) set(link, "aria-current", link.id === current && "page");
     this.#governance.show(governed);
     this.#pending.show(route.type === "cluster" ? { type: "pending" } : null);
-    if (isKeys && this.#kv && this.#stamps && !this.#keys) {
+    if (isKeys && this.#kv && this.#stamps && this.#drafts && !this.#keys) {
       const { cluster, options } = this.#cluster;
-      this.#keys = new KeysView({ kv: this.#kv, cluster, stamps: this.#stamps, command: commandsWith(options) });
+      const command = commandsWith(options);
+      this.#keys = new KeysView({ kv: this.#kv, cluster, stamps: this.#stamps, drafts: this.#drafts, command });
       byId("keys-page").replaceChildren(this.#keys.element);
     }
-    if (isKeys) this.#keys?.show(route);
+    if (isKeys) this.#keys?.show(route, { isReturn });
     else this.#keys?.hide();
+    if (history.state === null) history.replaceState({}, "");
   }
 
   /** Draws the page once before connecting, because connecting keeps the browser busy. */
@@ -184,7 +205,8 @@ class Page {
       return;
     }
     const identity = identityFromKeyFile(keyFile);
-    const views = viewStore(this.#cluster, this.#server, () => this.#keys?.unsaved === true);
+    this.#drafts = new Drafts(sessionStorage, { secret: identity.signSeed, clusterId: cluster.clusterId });
+    const views = viewStore(this.#cluster, this.#server, () => this.#hasDrafts);
     while (!this.#kv) {
       try {
         this.#kv = await connect({ cluster, identity, views, secure, codec: bytes });
@@ -199,7 +221,7 @@ class Page {
       }
     }
     this.#governance.kv = this.#kv;
-    this.#route();
+    this.#route({ isReturn: false });
     // The first measurement is discarded, because it includes JIT warm-up.
     await this.#probe(this.#kv);
     for (;;) {

@@ -140,6 +140,8 @@ function alarmNotes({ answers }: Known): Note[] {
   );
 }
 
+const CUT_OFF = "cut off from the others";
+
 const STATES: Readonly<Record<string, string>> = {
   voting: "up to date",
   ready: "up to date",
@@ -151,7 +153,7 @@ const STATES: Readonly<Record<string, string>> = {
   transferring: "fetching a checkpoint",
   forgotten: "lost its journal; not voting",
   following: "following, but not a member",
-  "cut off": "cut off from the others",
+  "cut off": CUT_OFF,
   "disk full": "out of disk space",
   "disk stalled": "disk not responding",
   draining: "is stopping",
@@ -162,7 +164,7 @@ const CONDITIONS: Readonly<Record<Condition, string | null>> = {
   running: null,
   stopped: "stopped",
   frozen: "frozen",
-  "cut off": "cut off from the others",
+  "cut off": CUT_OFF,
   lying: "set to lie",
 };
 
@@ -177,6 +179,7 @@ function stateText(
     return answering.has(replica) ? `answers, but gives no status (${problem})` : (problem ?? "not responding");
   const state = status.state ?? "voting";
   const does = STATES[state] ?? state;
+  if (does === STATES.voting && !isVoting(status)) return "not voting";
   if (lag < LAG_SHOWN) return does;
   const behind = `${lag.toLocaleString("en")} instances behind`;
   return state === "voting" ? behind : `${does}, ${behind}`;
@@ -194,7 +197,7 @@ function rowsOf(known: Known, leader: number | null, liars: readonly number[]): 
     const own = localOf(known, replica);
     const lag = status ? Math.max(0, top - status.executed) : 0;
     const lies = liars.includes(replica);
-    const works = status !== null && (status.state ?? "voting") === "voting";
+    const works = status !== null && (status.state ?? "voting") === "voting" && isVoting(status);
     const mayAnswer = !isDown(own) && (answering.has(replica) || answer.problem === NO_ANSWER_YET);
     const presence = status ? "reports" : mayAnswer ? "unknown" : "silent";
     return {
@@ -256,6 +259,23 @@ function connectionNotes({ problem }: Known): Note[] {
   return [{ id: "connection", tone: "busy", title, text: `${capital(problem)}.`, todo: null }];
 }
 
+/** Says why there is no quorum. No replica that the text blames is "up to date" in its row. */
+function outageOf(
+  { n, quorum }: Known["view"],
+  rows: readonly Row[],
+  { silent, idle, apart }: Record<"silent" | "idle" | "apart", readonly number[]>,
+): Pick<Picture, "detail" | "rows"> {
+  const cut = idle.filter((id) => rows.some(({ replica, state }) => replica === id && state === CUT_OFF));
+  const waiting = idle.filter((id) => !cut.includes(id));
+  const cause = cut.length > 0 ? `${subject(cut, "is", "are")} ${CUT_OFF}. ` : "";
+  const why = `${doNot(silent, "answer")}${cause}${doNot(waiting, "vote")}${doNot(apart, "reach enough others")}`;
+  const isApart = ({ replica, tone }: Row): boolean => tone === "good" && apart.includes(replica);
+  return {
+    detail: `${why}${idle.length > 0 ? "Writes" : "Reads and writes"} need ${quorum} of ${n} replicas, so they wait.`,
+    rows: rows.map((row) => (isApart(row) ? { ...row, tone: "busy", state: "reaches too few others" } : row)),
+  };
+}
+
 export function pictureOf(known: Known): Picture {
   const { view, answers, answering } = known;
   const leader = leaderOf(answers);
@@ -287,11 +307,8 @@ export function pictureOf(known: Known): Picture {
   const apart = cutOff(answers, view);
   const absent = silent.length + idle.length;
   if (view.n - absent - apart.length < view.quorum && !wrote) {
-    const isApart = view.n - absent >= view.quorum;
-    const why = `${doNot(silent, "answer")}${doNot(idle, "vote")}${doNot(isApart ? apart : [], "reach enough others")}`;
-    const what = idle.length > 0 ? "Writes" : "Reads and writes";
-    const detail = `${why}${what} need ${view.quorum} of ${view.n} replicas, so they wait.`;
-    return say("bad", "The cluster has no quorum", detail, false);
+    const outage = outageOf(view, rows, { silent, idle, apart: view.n - absent >= view.quorum ? apart : [] });
+    return { ...say("bad", "The cluster has no quorum", outage.detail, false), rows: outage.rows };
   }
   if (absent > view.f && needsNewLeader(answers, [...silent, ...idle], view.rotation) && !wrote) {
     const detail = `${doNot(silent, "answer")}${doNot(idle, "vote")}A leader change needs ${reachableOf(view)} of ${view.n} replicas, so writes wait.`;

@@ -1,19 +1,34 @@
 /** The field in which a value is edited. Its label says how its text stands for the stored bytes. */
+import { sameBytes } from "../../../protocol/base/bytes.ts";
 import { make, set, write } from "./dom.ts";
-import { bytesIn, charactersOf, LABELS, type Shown, shownText, shownValue, storedText } from "./value-text.ts";
+import {
+  bytesIn,
+  charactersOf,
+  LABELS,
+  type Shown,
+  shownText,
+  shownValue,
+  storedText,
+  type Written,
+} from "./value-text.ts";
 
 const UNSHOWABLE = "Nothing was pasted: this field cannot show both ␍ and mixed line ends. Use kv put.";
 
 export class ValueField {
-  readonly label = make("label", { for: "value" }, LABELS.text);
-  readonly input = make("textarea", { id: "value", spellcheck: "false", autocapitalize: "off", rows: 12 });
+  readonly label = make("label");
+  readonly input = make("textarea", { spellcheck: "false", autocapitalize: "off", rows: 12 });
   readonly #characters = make("pre", { "aria-hidden": "true", hidden: true });
   readonly element = make("div", { class: "value" }, this.input, this.#characters);
+  readonly #name: string;
   #form: Shown["form"] = "text";
-  /** As it was read or saved. */
-  #unedited: Pick<Shown, "form" | "text"> = this.shown;
+  /** The stored value. Null from `restore` until the next `show`. */
+  #unedited: Written | null = this.shown;
 
-  constructor(refuse: (why: string) => void) {
+  constructor(id: string, name: string, refuse: (why: string) => void) {
+    this.#name = name;
+    this.input.id = id;
+    this.label.htmlFor = id;
+    this.discard();
     onPaste(this.input, (text, isDropped) => {
       if (!this.#changes(text)) return false;
       // The place of a drop is unknown.
@@ -24,7 +39,7 @@ export class ValueField {
     for (const type of ["copy", "cut"] as const) this.input.addEventListener(type, (event) => this.#copy(event));
   }
 
-  get shown(): Pick<Shown, "form" | "text"> {
+  get shown(): Written {
     return { form: this.#form, text: this.input.value };
   }
 
@@ -34,35 +49,40 @@ export class ValueField {
   }
 
   get edited(): boolean {
-    return !this.shows(this.#unedited);
+    return this.#unedited?.form !== this.#form || this.#unedited.text !== this.input.value;
   }
 
-  shows({ form, text }: Pick<Shown, "form" | "text">): boolean {
-    return form === this.#form && text === this.input.value;
+  has(value: Uint8Array): boolean {
+    const { bytes } = this;
+    return bytes !== null && sameBytes(bytes, value);
   }
 
-  show(value: Uint8Array): Shown {
+  /** With `keepsText`, the value appears only once the text is discarded. */
+  show(value: Uint8Array, { keepsText } = { keepsText: false }): Shown {
     const shown = shownValue(value);
-    this.markSaved(shown);
-    this.discard();
-    set(this.element, "class", shown.form === "hex" ? "value bytes" : "value");
-    set(this.#characters, "hidden", shown.form !== "hex");
+    this.#unedited = shown;
     write(this.#characters, shown.form === "hex" ? charactersOf(value) : "");
+    if (!keepsText) this.discard();
     return shown;
   }
 
-  markSaved(saved: Pick<Shown, "form" | "text">): void {
-    this.#unedited = saved;
+  restore(draft: Written): void {
+    this.#unedited = null;
+    this.#fill(draft);
   }
 
   discard(): void {
+    this.#unedited ??= { form: "text", text: "" };
     this.#fill(this.#unedited);
   }
 
-  #fill({ form, text }: Pick<Shown, "form" | "text">): void {
+  #fill({ form, text }: Written): void {
     this.#form = form;
-    this.input.value = text;
-    write(this.label, LABELS[form]);
+    // An assignment may move the caret, and clears the undo history.
+    if (this.input.value !== text) this.input.value = text;
+    write(this.label, this.#name + LABELS[form]);
+    set(this.element, "class", form === "hex" ? "value bytes" : "value");
+    set(this.#characters, "hidden", form !== "hex");
   }
 
   /** Whether the browser's own paste, which can be undone, would give other bytes. */

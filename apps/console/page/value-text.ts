@@ -11,17 +11,21 @@ const CR_SIGN = "\u240d";
 /** A text field turns every line end into a newline. Each form maps the stored line end to the displayed one. */
 const LINE_ENDS = { crlf: ["\r\n", "\n"], cr: ["\r", "\n"], mixed: ["\r", CR_SIGN] } as const;
 
+/** What follows the name of a field in its label. */
 export const LABELS: Readonly<Record<Shown["form"], string>> = {
-  text: "Value",
-  crlf: "Value, with CRLF at the end of each line",
-  cr: "Value, with CR at the end of each line",
-  mixed: `Value, with ${CR_SIGN} for each carriage return`,
-  hex: "Value, as hexadecimal bytes",
+  text: "",
+  crlf: ", with CRLF at the end of each line",
+  cr: ", with CR at the end of each line",
+  mixed: `, with ${CR_SIGN} for each carriage return`,
+  hex: ", as hexadecimal bytes",
 };
 
 export type Shown =
   | { readonly form: "text" | keyof typeof LINE_ENDS; readonly text: string }
   | { readonly form: "hex"; readonly text: string; readonly complete: boolean };
+
+/** The content of a field. */
+export type Written = Pick<Shown, "form" | "text">;
 
 /** Whether the text has no control characters other than tabs and line breaks. */
 function isPlain(text: string): boolean {
@@ -82,7 +86,7 @@ export function charactersOf(bytes: Uint8Array): string {
 }
 
 /** Null if the form is `hex` and the text is not a list of hexadecimal bytes. */
-export function bytesIn({ form, text }: Pick<Shown, "form" | "text">): Uint8Array | null {
+export function bytesIn({ form, text }: Written): Uint8Array | null {
   if (form !== "hex") return new TextEncoder().encode(storedText({ form, text }));
   const digits = text.replace(/\s/g, "");
   if (!/^(?:[0-9a-f]{2})*$/i.test(digits)) return null;

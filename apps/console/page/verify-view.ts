@@ -5,7 +5,7 @@ import { type Block, contradictionRows, verdictBlock } from "../../../client/pro
 import { portableCrypto } from "../../../protocol/crypto/portable.ts";
 import { fingerprintOf } from "../../../protocol/governance/charter.ts";
 import { SAVED_BYTES_MAX } from "../../../protocol/proofs/saved-text.ts";
-import { button, type Child, download, make, set, tell } from "./dom.ts";
+import { button, type Child, download, keepFocus, make, set, tell } from "./dom.ts";
 import { heading, quiet, section } from "./governance/parts.ts";
 import { visibleText } from "./value-text.ts";
 
@@ -35,6 +35,7 @@ export class VerifyView {
   readonly element: HTMLElement;
   readonly #context: Context;
   readonly #input = make("input", { type: "file", id: "files", multiple: true, hidden: true });
+  readonly #choose = button("Choose files", () => this.#input.click(), { class: "primary" });
   readonly #clear = button("Clear", () => this.#next(async () => this.#forget()), { hidden: true });
   readonly #said = make("p", { class: "problem", role: "alert", hidden: true });
   readonly #results = make("div", { class: "verdicts", role: "status" });
@@ -49,13 +50,12 @@ export class VerifyView {
       this.add([...(this.#input.files ?? [])]);
       this.#input.value = "";
     });
-    const choose = button("Choose files", () => this.#input.click(), { class: "primary" });
     const hint = make("span", {}, "or drop them here. Several receipts are also compared with each other.");
     this.element = make(
       "div",
       { class: "governance" },
       heading("Verify", "Check receipts and evidence against this cluster's keys. The files stay in your browser."),
-      make("div", { class: "drop" }, this.#input, choose, hint, this.#clear),
+      make("div", { class: "drop" }, this.#input, this.#choose, hint, this.#clear),
       this.#said,
       this.#results,
       section(
@@ -86,7 +86,7 @@ export class VerifyView {
     this.#files = [];
     this.#checks++;
     this.#results.replaceChildren();
-    set(this.#clear, "hidden", true);
+    keepFocus([this.#choose], () => set(this.#clear, "hidden", true));
   }
 
   #next(work: () => Promise<void>): void {

@@ -1,7 +1,7 @@
 /** Lists the versions of one key, offers a receipt for each, and compares the two that the user picks. */
 import type { Deletion, Put } from "../../../client/browser.ts";
 import { differenceOf, type Row } from "./difference.ts";
-import { button, download, make, set, tell, write } from "./dom.ts";
+import { button, download, keepFocus, make, set, tell, write } from "./dom.ts";
 import { receiptName, receiptOf, type WantedVersion, whyNoReceipts } from "./receipts.ts";
 import type { Store } from "./store.ts";
 import { lineOf } from "./value-text.ts";
@@ -27,7 +27,6 @@ export class VersionsView {
   #newest: readonly Version[] = [];
   /** The revisions in the list, the newest first. Values are read again for a comparison, because they may be large. */
   #listed: bigint[] = [];
-  /** Why the cluster gives no receipts, or null if it does. Empty until that is known. */
   /** Set once the user interacts with the list; new versions then no longer shift it. */
   #isHeld = false;
   /** Numbers the comparisons, so that the results of older ones are ignored. */
@@ -40,7 +39,7 @@ export class VersionsView {
     const heads = ["From", "To", "Revision", "Value"].map((name) => make("span", {}, name));
     this.element = make(
       "section",
-      { class: "versions", hidden: true },
+      { class: "versions", hidden: true, tabindex: -1 },
       make("h3", {}, "Versions"),
       make("div", { class: "heads", "aria-hidden": "true" }, ...heads),
       this.#list,
@@ -55,7 +54,6 @@ export class VersionsView {
   /** Returns the newest versions. @throws QuorateError of `Kv.history` */
   async read(): Promise<readonly Version[]> {
     const versions = await this.#page({ limit: PAGE + 1 });
-    // Once receipts are available they stay available, because the level never decreases.
     this.#newest = versions;
     if (this.#isHeld) set(this.#newer, "hidden", versions[0]?.revision === this.#listed[0]);
     else this.#showNewest();
@@ -67,6 +65,10 @@ export class VersionsView {
   }
 
   #showNewest(): void {
+    keepFocus([this.#compareButton, this.element], () => this.#listNewest());
+  }
+
+  #listNewest(): void {
     this.#isHeld = false;
     this.#comparing++;
     this.#listed = [];
@@ -83,7 +85,7 @@ export class VersionsView {
   async #readOlder(): Promise<void> {
     const before = this.#listed.at(-1) ?? 0n;
     const versions = await this.#page({ limit: PAGE + 1, before });
-    if (before === this.#listed.at(-1)) this.#append(versions);
+    if (before === this.#listed.at(-1)) keepFocus([this.#compareButton], () => this.#append(versions));
   }
 
   /** An extra version beyond the page shows that older ones exist. */

@@ -7,6 +7,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import type { BrowserPage } from "../../support/browser-page.ts";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
 import { ANY_SIZE, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -14,6 +15,7 @@ import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 import { SOAK } from "../../support/soak.ts";
 import { kv } from "../../unit/cli/streams.ts";
+import { addressOf, BROWSERS, cutOffActions, PHONE } from "./started.ts";
 
 const PARTIES = ["alice", "bob", "carol", "dave"] as const;
 type Party = (typeof PARTIES)[number];
@@ -57,7 +59,7 @@ async function founded(...options: string[]) {
 }
 
 /** Starts `kv ui`, and waits until its page has taken the token. */
-async function openConsole(browser: Browser, cluster: string, identity: string): Promise<void> {
+async function openConsole(browser: BrowserPage, cluster: string, identity: string): Promise<void> {
   const ui = new Program(compiled("cli/main"), ["ui", "--no-open", "--cluster", cluster, "--identity", identity]);
   onTestFinished(async () => void (await ui.kill("SIGTERM")));
   const [url = ""] = /http:\S+/.exec(await ui.line((line) => line.includes("http://"), 60_000)) ?? [];
@@ -172,10 +174,20 @@ test("the web console shows rules, owners, quotas and pending proposals, and off
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
   const { at, as } = await founded("--quota", "1MiB");
   const signers = (["alice", "bob", "carol"] as const).flatMap((party) => ["--admin-key", at(party, "admin.key")]);
-  for (const rule of ["names/ owned", "log/ append", "config/ joint"])
+  for (const rule of [
+    "names/ owned",
+    "log/ append",
+    "config/ joint",
+    "pkg/ append --per-folder",
+    "news/ append --numbered",
+  ])
     await as("alice", "rule", "set", ...rule.split(" "), "--shared", ...signers);
   await as("alice", "put", "names/elm", "1");
   await as("alice", "put", "log/1", "1");
+  await as("alice", "append", "news/", "1");
+  await as("alice", "put", "pkg/ash", "1");
+  await as("bob", "put", "pkg/fir", "1");
+  await as("bob", "put", "pkg/fir/1.0", "1");
   await as("bob", "put", "names/oak", "1");
   await as("carol", "put", "names/yew", "1");
   await as("carol", "offer", "names/yew", "alice");
@@ -196,27 +208,89 @@ test("the web console shows rules, owners, quotas and pending proposals, and off
   );
   await browser.click(".proposals a");
   await browser.shows(/Changes\s+~ "config\/fee": "2" -> "3"[\s\S]*Approvals[\s\S]*What is signed/);
+  await browser.resize(...PHONE);
   await browser.press("Rules");
-  await browser.shows(/name\s+alice \([\s\S]*"names\/"\s+owned\s+yes[\s\S]*bob\s+2\.1 KiB\s+1\.0 MiB\s+1\s/);
+  await browser.shows(/"news\/"\s+append numbered\s[\s\S]*"pkg\/"\s+append per-folder\s+yes\s+The party that owns/);
+  await browser.shows(/name\s+alice \([\s\S]*"names\/"\s+owned\s+yes[\s\S]*bob\s+6\.2 KiB\s+1\.0 MiB\s+3\s/);
+  for (const [address, text] of [
+    ["#rules", /Meaning|The party that owns/],
+    ["#parties", /needs approval from 3/],
+    ["#proposals", /One proposal is pending/],
+    ["#keys", /pkg\/\s+folder\s+rule: append per-folder/],
+    [addressOf("pkg/", "keys"), /Rule: append per-folder[\s\S]*owner: alice[\s\S]*pkg\/fir\/\s+folder\s+owner: bob/],
+    [addressOf("pkg/fir/", "keys"), /Owner of the folder "pkg\/fir\/": bob\./],
+  ] as const) {
+    await browser.go(address);
+    await browser.shows(text);
+    expect(await cutOffActions(browser), address).toEqual([]);
+  }
 
   const buttons = () =>
-    browser.ask(`[...document.querySelectorAll(".actions :not([hidden])")].map((b) => b.textContent)`);
+    browser.ask<string[]>(`[...document.querySelectorAll(".actions :not([hidden])")].map((b) => b.textContent)`);
   for (const [key, text, offered] of [
     ["names/elm", /Rule: owned for "names\/"\. Owner: alice/, ["Save", "Delete"]],
     ["names/oak", /Owner: bob\. You may not/, []],
     ["names/yew", /Owner: carol\. This key is offered to your party/, ["Save"]],
     ["log/1", /Rule: append .* You may not/, []],
+    ["pkg/ash", /Owner of this name and its folder: alice/, ["Save", "Delete"]],
+    ["pkg/fir/1.0", /Owner of the folder "pkg\/fir\/": bob\. You may not/, []],
     ["config/fee", /by \(parties\)[\s\S]*kv put config\/fee VALUE --propose/, []],
   ] as const) {
-    await browser.go(`#key/${Buffer.from(key).toString("base64url")}`);
+    await browser.go(addressOf(key));
+    // The page offers nothing before it knows the owner.
+    expect(offered, key).toEqual(expect.arrayContaining(await buttons()));
     await browser.shows(text);
     expect(await buttons(), key).toEqual(offered);
   }
-  await browser.press("New key");
-  await browser.type("#key", "bob/mine");
-  await browser.shows(/You may not change this key/);
-  expect(await buttons()).not.toContain("Save");
+  await browser.go("#new");
+  for (const [key, text, maySave] of [
+    ["pkg/ash/1.0", /Owner of the folder "pkg\/ash\/": alice/, true],
+    ["bob/mine", /You may not change this key/, false],
+    ["pkg/fir/2.0", /Owner of the folder "pkg\/fir\/": bob\. You may not/, false],
+    ["pkg/box/1.0", /Create the key "pkg\/box" first/, false],
+    ["news/next", /kv append news\/ VALUE/, false],
+  ] as const) {
+    await browser.type("#key", key);
+    await browser.shows(text);
+    expect((await buttons()).includes("Save"), key).toBe(maySave);
+  }
 });
+
+for (const { name, missing, start } of BROWSERS)
+  test(`in ${name}, the page of a proposal fits a phone, keeps its place, and shows a command that approves`, {
+    timeout: 400_000,
+  }, async ({ skip }) => {
+    skip(missing !== null, missing ?? "");
+    const { at, as } = await founded();
+    const note = "long".repeat(30);
+    const { id } = JSON.parse(await as("bob", "put", "fee", "2", "--propose", "--note", note, "-o", "json"));
+    const browser = await start();
+    onTestFinished(() => browser.close());
+    await browser.resize(...PHONE);
+    await openConsole(browser, at("alice", "cluster.json"), at("alice", "admin.key"));
+    await browser.click(".proposals a");
+    await browser.shows(new RegExp(`1 of 3 approvals[\\s\\S]*${note}[\\s\\S]*no answer[\\s\\S]*approve ${id}`));
+    await browser.click(".governance section:last-child summary");
+    await browser.focus("Copy the command: Send the approval:");
+    expect(await cutOffActions(browser)).toEqual([]);
+
+    const place = () =>
+      browser.ask<[string, number]>(
+        "[document.activeElement.ariaLabel, document.activeElement.getBoundingClientRect().top]",
+      );
+    const [label, top] = await place();
+    const isBack = () => eventually(async () => expect(await place()).toEqual([label, expect.closeTo(top, -1)]));
+    await browser.reload();
+    await isBack();
+    await browser.go("#verify");
+    await browser.ask("history.back()");
+    await isBack();
+
+    const [, ...words] = (await browser.ask<string>(`document.querySelector(".command code").textContent`)).split(" ");
+    expect(await kv([...words, "--yes", "--timeout", "30s"])).toMatchObject({ code: 0 });
+    await browser.shows(/2 of 3 approvals/);
+    expect((await place())[0]).toBe(label);
+  });
 
 test("below protocol level 7, the web console offers all edits and explains that key rules need level 7", {
   timeout: 400_000,

@@ -8,7 +8,7 @@ import { madeCertificate } from "../../component/network/certificates.ts";
 import { CHROMIUM_MISSING } from "../../support/chromium.ts";
 import { PROXY_WORKS, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { addressOf, startConsole, startUi } from "./started.ts";
+import { addressOf, PHONE, startConsole, startUi } from "./started.ts";
 
 const inBrowser = test.skipIf(CHROMIUM_MISSING !== null);
 const SLOW = { timeout: 400_000 };
@@ -46,12 +46,10 @@ inBrowser("the console stores pasted text exactly, and deletes only the version 
   await browser.type("#value", "mine");
   await kv.delete("pasted");
   await browser.shows(/Someone else deleted this key/);
-  await browser.press("Continue with an empty key");
-  await browser.shows(/Your unsaved text/);
   await browser.type("#value", "merged");
-  await browser.press("Save");
+  await browser.press("Save my text anyway");
   await stores("pasted", "merged");
-  expect(await browser.shows(/version 1/)).not.toMatch(/Not saved|unsaved text/);
+  expect(await browser.shows(/version 1/)).not.toMatch(/not saved/i);
   await browser.type("#value", "edited");
   await browser.press("Delete");
   await browser.press("Delete it now");
@@ -63,17 +61,13 @@ inBrowser("the console stores pasted text exactly, and deletes only the version 
   await browser.press("Save");
   await browser.shows(/already exists/);
   await browser.press("Discard my text");
+  await browser.press("Discard it now");
   expect(await browser.text()).not.toContain("already exists");
 });
 
 inBrowser("the console keeps a long list fresh, and keeps the place and the focus", SLOW, async () => {
   const { browser, kv, url } = await startConsole();
-  await browser.call("Emulation.setDeviceMetricsOverride", {
-    width: 1280,
-    height: 800,
-    deviceScaleFactor: 1,
-    mobile: false,
-  });
+  await browser.resize(1_280, 800);
   await Promise.all(Array.from({ length: 300 }, (_, at) => kv.put(`app/${1_000 + at}`, "old")));
   const hasFocus = (text: string) =>
     eventually(async () =>
@@ -91,6 +85,21 @@ inBrowser("the console keeps a long list fresh, and keeps the place and the focu
   await kv.put("app/1240", JSON.stringify(Array.from({ length: 200 }, (_, at) => at)));
   await browser.shows(/app\/1240\s+\[0,1,2/);
 
+  const row = `document.querySelector('.keys a[href="${addressOf("app/1240")}"]')`;
+  await browser.ask(`${row}.scrollIntoView({ block: "center" })`);
+  const rowTop = () => browser.ask<number>(`${row}?.getBoundingClientRect().top ?? -1`);
+  const top = await rowTop();
+  const showsSameRow = () => eventually(async () => expect(await rowTop()).toBeCloseTo(top, -1));
+  await browser.reload();
+  await showsSameRow();
+  await browser.go("#verify");
+  await kv.put("app/0999", "a row above");
+  await browser.ask("history.back()");
+  await browser.shows(/a row above/);
+  await showsSameRow();
+  await kv.delete("app/0999");
+  await eventually(async () => expect(await browser.text()).not.toContain("a row above"));
+
   await browser.click(`.keys a[href="${addressOf("app/1240")}"]`);
   await browser.shows(/Versions/);
   expect(await browser.ask("document.activeElement.className")).toBe("key");
@@ -100,12 +109,23 @@ inBrowser("the console keeps a long list fresh, and keeps the place and the focu
     return pane.querySelector(".versions").getBoundingClientRect().bottom <= innerHeight;
   })()`;
   expect(await browser.ask(reachesVersions)).toBe(true);
-  await browser.call("Page.reload");
+  await browser.reload();
   await browser.shows(/app\/1240\s+revision/);
   await hasRows(250);
   await browser.ask("history.back()");
   await hasFocus("app/1240");
   await hasRows(250);
+  await showsSameRow();
+
+  // On a phone, a key takes the place of the list.
+  await browser.resize(...PHONE);
+  await browser.ask(`${row}.scrollIntoView({ block: "center" })`);
+  const phoneTop = await rowTop();
+  await browser.ask(`${row}.click()`);
+  await browser.press("Back to the keys");
+  await hasFocus("app/1240");
+  await eventually(async () => expect(await rowTop()).toBeCloseTo(phoneTop, -1));
+  await browser.resize(1_280, 800);
 
   // A new change does not take the focus from an earlier one.
   await browser.shows(/Waiting for changes/);

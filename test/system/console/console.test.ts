@@ -55,13 +55,14 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   await browser.type("#value", "30");
   await kv.put("config/limit", "25");
   await browser.shows(/Someone else changed this key/);
-  await browser.press("Save");
-  await browser.shows(/Someone else changed this key/);
+  await browser.ask("document.querySelector('.entry form').requestSubmit()");
+  await browser.shows(/version 3[\s\S]*Someone else changed this key/);
   expect(await read("config/limit")).toBe("25");
-  await browser.press("Show the new value");
-  await browser.shows(/version 3/);
-  expect([await field(), await field("mine")]).toEqual(["25", "30"]);
+  expect([await field(), await field("theirs")]).toEqual(["30", "25"]);
   await browser.press("Discard my text");
+  expect(await field()).toBe("30");
+  await browser.press("Discard it now");
+  expect(await field()).toBe("25");
 
   // Any two versions can be compared, also beyond the first page, and new versions do not disturb that.
   const oldest = await kv.put("app.json", JSON.stringify({ port: 80, motto: HTML }));
@@ -112,6 +113,7 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   await browser.press("config/limit");
   await eventually(async () => expect(await field()).toBe("typed"));
   await browser.press("Discard my text");
+  await browser.press("Discard it now");
   expect(await browser.text()).not.toMatch(/Not saved|replicas agree/);
   await browser.press("Delete");
   await browser.press("Delete it now");
@@ -154,6 +156,7 @@ test("the web console shows the cluster and its keys, edits keys without lost up
     browser.ask<string | null>(`document.querySelector(".entry form .problem").textContent || null`),
   );
   expect(outcome).toMatch(/did not respond in time\. The change may still take effect|required replicas are connected/);
+  expect(await field()).toBe("2");
   await browser.shows(/The cluster has no quorum[\s\S]*Keys that begin with/);
   await Promise.all([change(2, "running"), change(3, "running")]);
   // The SDK does not resend a write that has timed out, so it may also never happen. Exactly one of the two takes

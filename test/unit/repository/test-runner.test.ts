@@ -23,7 +23,9 @@ test("no test file outside test/unit and test/scenario lacks its tier", () => {
 
 test("every test that imports the support for old releases or a browser is in the external group", () => {
   const needing = TEST_FILES.filter(({ path }) =>
-    /from ".*\/support\/(?:released-package|chromium|control-plane)\.ts"/.test(readFileSync(join(root, path), "utf8")),
+    /from ".*\/support\/(?:released-package|chromium|firefox|control-plane)\.ts"/.test(
+      readFileSync(join(root, path), "utf8"),
+    ),
   );
   expect(needing.length).toBeGreaterThan(10);
   expect(needing.filter(({ tier, soakOnly }) => tier !== "external" && tier !== "deploy" && !soakOnly)).toEqual([]);

@@ -5,7 +5,7 @@ import type { Read } from "../../api.ts";
 import { addressOf, type GovernanceRoute } from "../address.ts";
 import { type Child, make, patch } from "../dom.ts";
 import type { Server } from "../server.ts";
-import { grantsPage, SEARCH_ID } from "./grants.ts";
+import { grantsPage } from "./grants.ts";
 import { type Observed, partiesPage } from "./parties.ts";
 import { type CommandOf, commandsWith, heading, problemNote, sentence } from "./parts.ts";
 import { pendingList, proposalPage, proposalsPage } from "./proposals.ts";
@@ -41,7 +41,11 @@ export class GovernanceView {
   constructor(server: Server, options: string) {
     this.#server = server;
     this.#command = commandsWith(options);
-    this.element.addEventListener("input", () => patch(this.element, this.#draw()));
+    this.element.addEventListener("input", ({ target }) => {
+      // The history keeps the search text for Back, a reload, and a failed read that removes the field.
+      history.replaceState({ search: (target as HTMLInputElement).value }, "");
+      patch(this.element, this.#draw());
+    });
   }
 
   show(route: GovernanceRoute | null): void {
@@ -97,7 +101,7 @@ export class GovernanceView {
       case "parties":
         return null;
       case "grants":
-        return drawn(await this.#server.grants(), (grants) => grantsPage(grants, this.#search, command));
+        return drawn(await this.#server.grants(), (grants) => grantsPage(grants, history.state?.search ?? "", command));
       case "rules": {
         const explained = (error: Error) => () => [heading("Rules", sentence(error.message))];
         return { draw: await rulesPage(this.kv).catch(explained), failed: false };
@@ -118,9 +122,5 @@ export class GovernanceView {
       default:
         return assertNever(route);
     }
-  }
-
-  get #search(): string {
-    return this.element.querySelector<HTMLInputElement>(`#${SEARCH_ID}`)?.value ?? "";
   }
 }

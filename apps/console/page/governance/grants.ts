@@ -5,7 +5,7 @@ import { type CommandOf, counted, heading, quiet, table, who } from "./parts.ts"
 
 const ROWS_MAX = 100;
 
-export const SEARCH_ID = "find-client";
+const SEARCH_ID = "find-client";
 
 export function grantsPage({ open, clients, count, rules }: Grants, search: string, command: CommandOf): Child[] {
   if (open) {
@@ -28,7 +28,13 @@ export function grantsPage({ open, clients, count, rules }: Grants, search: stri
       validity(client),
     ],
   }));
-  const field = make("input", { type: "search", id: SEARCH_ID, autocomplete: "off", spellcheck: "false" });
+  const field = make("input", {
+    type: "search",
+    id: SEARCH_ID,
+    value: search,
+    autocomplete: "off",
+    spellcheck: "false",
+  });
   const label = make("label", { for: SEARCH_ID }, "Find a name, an id or a prefix");
   const cuts = [
     found.length > ROWS_MAX ? `These are the first ${ROWS_MAX} of ${found.length.toLocaleString("en")}.` : "",

@@ -9,6 +9,15 @@ import type { Child } from "../dom.ts";
 import { sizeText } from "../value-text.ts";
 import { fields, heading, quiet, section, table } from "./parts.ts";
 
+const MEANINGS: Readonly<Record<string, string>> = {
+  owned: "Any party creates a key, and only that party changes or deletes it.",
+  append: "Clients create keys, and never change or delete them.",
+  joint: "Only a proposal changes keys.",
+  "owned per-folder": "The party that owns a name creates, changes and deletes the keys in its folder.",
+  "append per-folder": "The party that owns a name creates the keys in its folder, and never changes them.",
+  "append numbered": "Only kv append creates keys, and numbers them in order.",
+};
+
 export async function rulesPage(kv: Kv<Uint8Array> | null): Promise<() => Child[]> {
   if (!kv) throw new Error("this page needs a connection with a client key");
   const [me, all] = await Promise.all([kv.whoami(), kv.rules().catch(() => null)]);
@@ -18,6 +27,7 @@ export async function rulesPage(kv: Kv<Uint8Array> | null): Promise<() => Child[
     keys(rule.prefix),
     ruleName(storedRule(rule)),
     rule.shared ? "yes" : "no",
+    MEANINGS[ruleName(storedRule(rule))] ?? "",
   ]);
   const used = (all?.usage ?? [me.usage]).filter(({ party, usedBytes }) => party !== null || usedBytes > 0);
   const usage = used.map(({ party, usedBytes, quotaBytes: quota, keys, inherited }) => [
@@ -38,7 +48,10 @@ export async function rulesPage(kv: Kv<Uint8Array> | null): Promise<() => Child[
         : 'Without the right to read ".quorate/", you see only your own rules and usage.',
     ),
     section("You", fields(Object.entries(you).map(([label, value]) => ({ label, value: value || "none" })))),
-    section("Rules", rules.length ? table("Rules", ["Prefix", "Rule", "Shared"], rows(rules)) : quiet("None.")),
+    section(
+      "Rules",
+      rules.length ? table("Rules", ["Prefix", "Rule", "Shared", "Meaning"], rows(rules)) : quiet("None."),
+    ),
     section("Usage", table("Usage", ["Party", "Uses", "Quota", "Keys"], rows(usage))),
   ];
 }

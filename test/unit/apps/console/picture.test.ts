@@ -133,6 +133,16 @@ describe("the console's cluster summary", () => {
     });
   });
 
+  test("gives one account of an outage in the headline and in the rows", () => {
+    const [waiting, cut] = [{ votes: false }, { votes: false, state: "cut off" }] as const;
+    const { detail, rows } = pictureOf(known([answer(0, waiting), answer(1, waiting), answer(2, cut), answer(3, cut)]));
+    expect(detail).toMatch(/^Replicas 2 and 3 are cut off from the others\. Replicas 0 and 1 do not vote\. /);
+    expect(rows.slice(0, 2)).toMatchObject(Array(2).fill({ tone: "busy", state: "not voting" }));
+    const peers = [true, false, false].map((connected) => ({ connected }));
+    const apart = pictureOf(known(everybody.map(({ replica }) => answer(replica, { peers }))));
+    expect(apart.rows).toMatchObject(Array(4).fill({ tone: "busy", state: "reaches too few others" }));
+  });
+
   test("reports a leader change when the leader does not answer", () => {
     const { detail } = pictureOf(known([answer(0, null), ...everybody.slice(1)]));
     expect(detail).toContain("The others are choosing a new leader.");
