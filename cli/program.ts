@@ -16,9 +16,9 @@ import { isCommand, type LoadedCommand, loadCommands } from "./command-table.ts"
 import { acceptDashedData, Command, refuseLostBytes } from "./input/command.ts";
 import { DURATION_NOTE } from "./input/durations.ts";
 import { addGlobalOptions, chooseCluster, type Globals, takeEnvironment, takeFileContents } from "./input/globals.ts";
+import { formatHelp } from "./input/help.ts";
 import { checkPaths, helpInsteadOfData, refuseRepeatedOptions, refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
-import { formatHelp } from "./terminal/help.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
 import { withProposals, withProposingCommand } from "./terminal/party-advice.ts";
 import { oneLine } from "./terminal/text.ts";

@@ -12,7 +12,7 @@ export function takesAnyBytes(what: Argument | Option): boolean {
   return takesBytes.has(what);
 }
 
-/** What a command's help has besides its arguments and options. terminal/help.ts lays it out. */
+/** What a command's help has besides its arguments and options. help.ts lays it out. */
 export interface HelpParts {
   /** The most useful first. The options that they use count as common. */
   readonly examples: readonly string[];

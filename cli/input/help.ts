@@ -3,7 +3,7 @@
  * with examples and its common options. `kv --help` begins with the first group of command-table.ts.
  */
 import type { Help, Option, Command as Parser } from "commander";
-import { Command, type HelpParts } from "../input/command.ts";
+import { Command, type HelpParts } from "./command.ts";
 
 /** More examples would push the common options off the first screen. */
 const FIRST_EXAMPLES_MAX = 3;
