@@ -1,7 +1,7 @@
 /** Converts between etcd's messages and their JSON form. A number is read with all its digits, or refused. */
 
 import type { Field, Type } from "protobufjs";
-import { fromJson } from "protobufjs/ext/protojson.js";
+import protojson from "protobufjs/ext/protojson.js";
 import { JsonObjects } from "../../platform/json-objects.ts";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
@@ -66,7 +66,7 @@ function parsed(text: string): object {
 /** Missing fields get the value 0, as in a message from gRPC. @throws EtcdError */
 export function messageOf(type: Type, json: object): never {
   try {
-    return type.decode(type.encode(fromJson(type, known(type, json) as object)).finish()) as never;
+    return type.decode(type.encode(protojson.fromJson(type, known(type, json) as object)).finish()) as never;
   } catch (error) {
     throw new EtcdError(status.INVALID_ARGUMENT, (error as Error).message);
   }
