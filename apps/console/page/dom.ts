@@ -93,6 +93,9 @@ export function sync<T, E extends HTMLElement>(
   parts: { id: (item: T) => string; create: (item: T) => E; update: (element: E, item: T) => void },
 ): void {
   const known = new Map([...parent.children].map((child) => [(child as HTMLElement).dataset.id, child as E]));
+  // Removed first. Otherwise all later elements would be moved, and lose the focus and their place on the screen.
+  const wanted = new Set<string | undefined>(items.map(parts.id));
+  for (const [id, element] of known) if (!wanted.has(id)) element.remove();
   let next = parent.firstElementChild;
   for (const item of items) {
     const id = parts.id(item);
@@ -106,7 +109,6 @@ export function sync<T, E extends HTMLElement>(
     if (element === next) next = next.nextElementSibling;
     else parent.insertBefore(element, next);
   }
-  for (const element of known.values()) element.remove();
 }
 
 /**

@@ -268,6 +268,9 @@ for (const { name, missing, start } of BROWSERS)
     onTestFinished(() => browser.close());
     await browser.resize(...PHONE);
     await openConsole(browser, at("alice", "cluster.json"), at("alice", "admin.key"));
+    await browser.shows(/All four replicas agree/);
+    await browser.press("Proposals");
+    await browser.shows(/One proposal is pending/);
     await browser.click(".proposals a");
     await browser.shows(new RegExp(`1 of 3 approvals[\\s\\S]*${note}[\\s\\S]*no answer[\\s\\S]*approve ${id}`));
     await browser.click(".governance section:last-child summary");
