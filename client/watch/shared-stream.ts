@@ -2,6 +2,7 @@
  * Distributes the proven changes of one stream to the watches that share it. Invariants:
  * 1. The stream begins at the lowest `after` of its watches, so no watch misses a change.
  * 2. A watch gets only changes above its own `after`, so it gets none twice.
+ * 3. A watch hears of the first report above its `after`. In an idle cluster, no later one may follow.
  */
 
 import { countBefore } from "../../protocol/base/binary-search.ts";
@@ -37,6 +38,8 @@ export class SharedStream {
   readonly #options: SharedStreamOptions;
   readonly #watches: Set<Watch>;
   readonly #routes: Routes<Watch>;
+  /** The watches whose `after` the stream has not passed yet. */
+  readonly #ahead: Set<Watch>;
   #progressAt = 0;
   /** Answers with changes, and their bytes, since the last `wasBusy`. */
   #answers = 0;
@@ -47,6 +50,7 @@ export class SharedStream {
     const { watches, onEnded } = options;
     this.#options = options;
     this.#watches = new Set(watches);
+    this.#ahead = new Set(watches);
     this.#routes = new Routes(watches);
     this.stream = new Stream({
       ...options,
@@ -72,6 +76,7 @@ export class SharedStream {
   remove(watch: Watch): void {
     this.#move(watch);
     this.#watches.delete(watch);
+    this.#ahead.delete(watch);
   }
 
   get isWasteful(): boolean {
@@ -96,6 +101,11 @@ export class SharedStream {
     if (changes.length === 0 || now >= this.#progressAt) {
       this.#progressAt = now + PROGRESS_MS;
       for (const watch of this.#watches) if (watch.after < upTo) shares.set(watch, []);
+    }
+    for (const watch of this.#ahead) {
+      if (watch.after >= upTo) continue;
+      this.#ahead.delete(watch);
+      shares.set(watch, []);
     }
     for (const change of changes) {
       this.#bytes += bytesOf(change);

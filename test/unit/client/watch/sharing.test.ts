@@ -67,6 +67,21 @@ describe("watches of one client", () => {
     expect([a.seen, also.seen, b.seen, deletions.seen]).toEqual([["a1", "a2"], ["a1", "a2"], ["b1"], ["a2"]]);
   });
 
+  test("each report progress once their stream has passed their start, even if only the other has changes", async () => {
+    const { clock, kv, store } = await watched();
+    store.write({ a: "1" });
+    const range = (key: string) => ({ from: utf8(key), to: utf8(`${key}\0`) });
+    const watch = (key: string, after: number) =>
+      kv.service.watch({ ranges: [range(key)], puts: true, deletes: true, keysOnly: false }, after);
+    watch("a", 0);
+    const idle = watch("b", 1).feed.next();
+    await clock.settle();
+    store.write({ a: "2" });
+    await clock.settle();
+    expect(served(store)).toEqual(["a b"]);
+    expect(await Promise.race([idle, "silent"])).toEqual({ upTo: 2, changes: [] });
+  });
+
   test("that started separately merge into one stream while changes keep coming, and deliver each change once", async () => {
     const { clock, kv, store } = await watched();
     const readers = [];
