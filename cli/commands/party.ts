@@ -198,7 +198,7 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
     : [
         `send ${partyFile} to each other party; it contains no secrets. When you have their files:`,
         `  ${kv} party found --dir ${shellPath(dir)} --quota 1GiB *${PARTY_FILE_SUFFIX}`,
-        "there, add --rule to found the cluster with rules, or --from-snapshot to restore a backup",
+        "add --rule to that command for rules, or --from-snapshot to restore a backup",
       ];
   await writeOut(io, [`created ${dir}: party ${name} at ${hostPort(host, basePort)}`, ...steps, ""].join("\n"));
 }

@@ -203,7 +203,7 @@ function unreadableCluster(choice: { path: string; named: boolean }, cause: unkn
     return new QuorateError("CONFIG_INVALID", `cluster file ${choice.path} ${why}`, {}, cause);
   }
   const todo = choice.named
-    ? "specify the cluster.json that kv init wrote"
+    ? "specify the cluster.json that kv init or kv party found wrote"
     : "start a local cluster with: kv dev, or specify a cluster file with --cluster";
   return new QuorateError("CONFIG_MISSING", `cluster file ${choice.path} does not exist; ${todo}`, {}, cause);
 }

@@ -1,7 +1,7 @@
 /** Explains what a snapshot proves and what it does not, and which clients keep their rights. */
 import { clientRightsOf } from "../../client/base/client-rights.ts";
 import { historyText, quotedBytes } from "../../client/base/text.ts";
-import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import type { Party } from "../../protocol/governance/party-file.ts";
@@ -110,11 +110,12 @@ function keptTable(refounding: Refounding): string {
   const kept = keptOf(refounding);
   const hasProposers = kept.some(({ propose }) => propose.length > 0);
   return tableText(
-    ["CLIENT", "NAME", "READ", "WRITE", "EXPIRES", ...(hasProposers ? ["MAY PROPOSE"] : [])],
+    ["CLIENT", "NAME", "READ", "WRITE", "EXPIRES", ...(hasProposers ? ["MAY PROPOSE"] : []), "KEY"],
     kept.map(({ id, name, read, write, expiresMs, propose }) => [
       ...[id, name ?? "-", prefixes(read), prefixes(write)],
       expiryText(expiresMs),
       ...(hasProposers ? [prefixes(propose)] : []),
+      refounding.contents.grants.isListed(latin1(fromHex(id)) as Digest) ? "old" : "new",
     ]),
   );
 }

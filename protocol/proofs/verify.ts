@@ -44,8 +44,11 @@ export function checkNote(trust: Trust, signed: LinkedNote): CheckedNote {
   refuseCrashMode(trust.chain.genesis);
   const note = parseNote(signed.text);
   if (note.genesis !== trust.genesis) {
-    const todo = "check it with the cluster file that has this genesis digest, if you trust that cluster";
-    throw refusal("OTHER_CLUSTER", `the note is from a different cluster, ${hex(note.genesis)}; ${todo}`);
+    const todo = "if you trust that cluster, such as your own before a restore, use its cluster file";
+    throw refusal(
+      "OTHER_CLUSTER",
+      `it is from a different cluster, whose full fingerprint is ${hex(note.genesis)}; ${todo}`,
+    );
   }
   const chain = chainWith(trust, signed.links ?? []);
   const view = chain.of(note.view);

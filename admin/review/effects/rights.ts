@@ -198,7 +198,7 @@ export function restrictionText(rule: StoredRule | undefined): string {
   if (rule.variant === "numbered") return "clients may only append numbered entries";
   if (rule.variant === null) return RESTRICTIONS[rule.kind];
   const may = rule.kind === "owned" ? "change any key" : "only create keys";
-  return `only a name's owner (the party that wrote it last) may write the name or its folder, where it may ${may}`;
+  return `a new name belongs to its creator, and an existing one to its last writer; only the owner writes the name and its folder, where it may ${may}`;
 }
 
 export function ruleEffects({ before, after }: Transition): Finding[] {

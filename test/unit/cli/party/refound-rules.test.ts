@@ -177,7 +177,8 @@ test.for(["", "--clients own", "--clients none"])(
 test("kv party found --keep keeps and shows an added client's right to propose", async () => {
   const { executor, out } = await founded(...from, "--keep");
   expect(executor.governed.parties.proposers(0)).toMatchObject([{ id: bytesOf(shop.id), prefixes: [bytesOf("r/")] }]);
-  expect(out).toMatch(/MAY PROPOSE\n.*alice\/shop [^\n]* never +"r\/"\n/s);
+  expect(out).toMatch(/MAY PROPOSE +KEY\n.*alice\/shop [^\n]* never +"r\/" +old\n/s);
+  expect(out.match(/(?<= alice .* )(old|new)$/gm)).toEqual(["old", "old", "new"]);
 });
 
 test("kv party found --keep lets --clients override the snapshot's rights, and --drop-client remove a party's application", async () => {
