@@ -1,5 +1,7 @@
 /** Reads and writes JSON without rounding its numbers. */
+
 import { isRecord } from "./kinds.ts";
+import { sameValue } from "./same-value.ts";
 
 interface RawJson {
   readonly rawJSON: string;
@@ -16,7 +18,7 @@ const Json = JSON as unknown as {
  * An integer beyond 2^53 becomes a bigint, unless it is *ambiguous*: a number prints it with the same digits, so the
  * program may have written it as one. `ambiguous` converts such an integer.
  */
-export function parseJson(text: string, ambiguous: (digits: string) => number | bigint = Number): unknown {
+export function parseJson(text: string, ambiguous: (digits: string) => unknown = Number): unknown {
   // A reviver is several times slower.
   if (!/(?<![\d.])(?:\d{17}|9\d{15})/.test(text)) return JSON.parse(text);
   return Json.parse(text, (_, value, { source }) => {
@@ -50,7 +52,11 @@ export function validateJson<T>(text: string, parse: typeof parseJson, validate:
   if (exact === null) return validate(withNumbers);
   if (exact.kept === integers.length) return exact.result;
   const rounded = read(withNumbers);
-  return rounded !== null && rounded.kept >= exact.kept ? rounded.result : exact.result;
+  if (rounded === null || rounded.kept < exact.kept) return exact.result;
+  if (rounded.kept > exact.kept) return rounded.result;
+  // The result hides the digits. The bigints were of no use if junk in their place gives the same result.
+  const junk = read(parse(text, Symbol));
+  return junk !== null && sameValue(junk.result, exact.result) ? rounded.result : exact.result;
 }
 
 /** Writes a bigint as an integer. */

@@ -50,6 +50,15 @@ test("a schema with a fallback reads, writes and keeps a large number that JavaS
 test.each<[string, z.ZodType, unknown]>([
   ["a bigint with a fallback", z.bigint().catch(0n), -1799458800123456800n],
   ["a bigint that becomes text", z.coerce.bigint().transform(String), "-1799458800123456800"],
+  ["a bigint that is converted", z.coerce.bigint().transform((id) => id % 1000n), -800n],
+  [
+    "a converted bigint with a fallback",
+    z
+      .bigint()
+      .catch(0n)
+      .transform((id) => id % 1000n),
+    -800n,
+  ],
   ["any value", z.unknown(), -1799458800123456800n],
   ["a number that is converted", z.number().transform(Math.sign).catch(0), -1],
 ])("a schema for %s gets a large integer in the form that it wants", (_, schema, expected) => {
