@@ -410,7 +410,7 @@ export class EntryView {
     } catch (error) {
       if (error instanceof UnknownOutcomeError) tell(this.#said, LATE);
       else if (!(error instanceof ConflictError) || !this.#key) tell(this.#said, (error as Error).message);
-      else if (!(await this.#read(this.#key)) || !this.#isUnsaved)
+      else if (!(await this.#read(this.#key)) || !(this.#isUnsaved && this.#hasConflict))
         tell(this.#said, "The key was changed first, so this did nothing.");
     } finally {
       this.#isBusy = false;
