@@ -51,7 +51,9 @@ test("every command that prints data fails if its file takes only a part of a wr
   timeout: 360_000,
 }, async () => {
   const names = buildProgram(testIo(), () => {}, allCommands).commands.map((command) => command.name());
-  expect(names.filter((name) => !PRINTING.some((line) => line.split(" ")[0] === name))).toEqual(WITHOUT_DATA);
+  expect(names.filter((name) => !PRINTING.some((line) => line.split(" ")[0] === name)).toSorted()).toEqual(
+    WITHOUT_DATA.toSorted(),
+  );
 
   const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
   const at = (name: string): string => join(cluster.folder, name);

@@ -113,7 +113,7 @@ it.each([
   const rules = [{ prefix: "a/", kind, variant: null, shared: false }];
   const change = { type: "rule", prefix: "a/", kind: "append", perFolder: true } as const;
   const text = shown(change, { rulePrefixes: ["a/"] }, { level: 13, rules });
-  expect(text).toContain("only that party writes in its folder, where it may only create keys");
+  expect(text).toContain("only the owner writes the name and its folder, where it may only create keys");
   expect(text.includes('only if: all keys under "a/": modRevision < 8')).toBe(compares);
 });
 
