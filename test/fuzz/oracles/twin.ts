@@ -5,13 +5,14 @@
  * verified.
  */
 import { deepStrictEqual } from "node:assert";
-import { bytesOf, EMPTY, hex } from "../../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, EMPTY, hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { CLIENT_IDLE_MS_MAX, KEY_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../../../protocol/base/limits.ts";
 
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { encodeStoreCommand, type StoreCommand, TARGETS } from "../../../protocol/store/store-commands.ts";
+import type { BatchOutcome } from "../../../server/service/executor.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import { type Random, seeded } from "../../simulation/random.ts";
 import { setMemosVerified } from "../../support/verified-memos.ts";
@@ -36,6 +37,10 @@ const ODD_KEYS = ["", "\0", "\xff", "0", "__proto__", "k".repeat(KEY_BYTES_MAX)]
 
 const summaryOf = ({ status, instance, resultDigest }: OrderedReply): string =>
   `${status} in ${instance}: ${hex(resultDigest)}`;
+
+function without(clients: ReadonlySet<Digest>, { work, ...others }: Omit<BatchOutcome, "replies">): object {
+  return { ...others, work: new Map([...(work ?? [])].filter(([client]) => !clients.has(client))) };
+}
 
 class History {
   readonly #random: Random;
@@ -160,14 +165,22 @@ class History {
     const alone = chosen.find(standsAlone);
     const requests = alone ? [alone] : chosen.filter((_, at) => at === 0 || bytesUpTo(chosen, at) < 2 ** 21);
     const batch = this.#plain.propose(requests, random.chance(0.005) ? CLIENT_IDLE_MS_MAX : random.pick(PASSED_MS));
+    const forgotten = this.#repeatersForgottenByTwin(requests);
     const { replies, ...charges } = this.#plain.outcomeOf(batch, []);
     await this.#plain.write();
     const { replies: twinReplies, ...twinCharges } = this.#twin.outcomeOf(batch, requests);
     deepStrictEqual(twinReplies.map(summaryOf), replies.map(summaryOf), "the replies differ");
-    deepStrictEqual(twinCharges, charges, "the charges or deferrals differ");
+    deepStrictEqual(without(forgotten, twinCharges), without(forgotten, charges), "the charges or deferrals differ");
     this.#unwritten.push(batch);
     for (const reply of replies) this.#report.count(`outcomes: ${outcomeOfReply(reply)}`);
     this.#report.count("batches");
+  }
+
+  /** A replica remembers only in memory what it has charged, so after a restart it charges a repetition once more. */
+  #repeatersForgottenByTwin(requests: readonly Request[]): Set<Digest> {
+    const [plain, twin] = [this.#plain.executor.screening, this.#twin.executor.screening];
+    const forgotten = requests.filter((request) => plain.isRepetition(request) && !twin.isRepetition(request));
+    return new Set(forgotten.map(({ client }) => client));
   }
 
   async #writeAndCompare(): Promise<void> {
