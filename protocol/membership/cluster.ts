@@ -17,13 +17,20 @@ import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, write
  */
 export const ORIGIN_REVISION_OFFSET = 4_294_967_296;
 
+/** Restores in quick succession put the revision ahead of the time. It takes ten of them to get this far ahead. */
+const LEAD_US_MAX = 16 * ORIGIN_REVISION_OFFSET;
+/** More microseconds than this lie between two revisions of a cluster, on average. */
+const US_PER_REVISION = 8;
+
 /**
- * Lets a restored cluster begin at its founding time in microseconds, if that is higher. No cluster writes that fast,
- * so a second restore of one snapshot begins above every revision of the first. Adding the time instead would exhaust
- * the revisions in a few restores.
+ * A later restore begins above every revision of an earlier one, because the start rises faster than a cluster writes.
+ * It is the founding time in microseconds. If the snapshot's revision is near that time or ahead of it, the start is
+ * higher, and rises more slowly until the time has caught up. Adding the whole time would soon exhaust the revisions.
  */
 export function revisionOffsetAt(foundedMs: number, snapshotRevision: number): number {
-  return Math.max(ORIGIN_REVISION_OFFSET, foundedMs * 1_000 - snapshotRevision);
+  const behindUs = foundedMs * 1_000 - snapshotRevision;
+  const risen = Math.floor(Math.max(0, behindUs + LEAD_US_MAX) / US_PER_REVISION);
+  return Math.max(ORIGIN_REVISION_OFFSET + risen, behindUs);
 }
 
 export const REVISION_OFFSET = shape.integer({ min: ORIGIN_REVISION_OFFSET, max: RAISED_REVISION_MAX });

@@ -23,3 +23,12 @@ test.each([0, 86_400_000])(
     expect(revision).toBeLessThan(RAISED_REVISION_MAX / 2);
   },
 );
+
+test("that also holds for the snapshot of a cluster that was just restored, up to nine times in a row", () => {
+  let revision = 7;
+  for (let restore = 0; restore < 10; restore++) {
+    const first = firstRevision(NOW_MS, revision);
+    expect(firstRevision(NOW_MS + 10_000, revision), `restore ${restore}`).toBeGreaterThan(first + 1_000_000);
+    revision = first + 1_000;
+  }
+});
