@@ -4,27 +4,22 @@ import { SocketOwners, socketOwnersFault } from "../../platform/socket-owners.ts
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { refusalLog } from "./refusal-log.ts";
 
-const OTHER_CHECKS = "--listen unix:PATH, --password-file or --tls-client-ca";
 /** How long a connection of an unknown user may take to show that it has closed. */
 const CLOSE_MS = 1_000;
 
 /**
  * Returns the check for a new connection, of which nothing may have been read.
- * @throws QuorateError CONFIG_INVALID if Linux hides who connects
+ * @throws QuorateError CONFIG_INVALID if the system does not show who connects
  */
 export function ownUserCheck(
   warn: (text: string) => void,
   platform: NodeJS.Platform = process.platform,
 ): (socket: Socket) => Promise<boolean> {
-  if (platform !== "linux") {
-    const todo = platform === "win32" ? "--password-file or --tls-client-ca" : OTHER_CHECKS;
-    warn(`every user of this machine can connect, with all rights of this client's key; to prevent it, use ${todo}`);
-    return async () => true;
-  }
-  const own = (process.geteuid as () => number)();
-  const fault = socketOwnersFault(own);
+  const own = process.geteuid?.() as number;
+  const fault = platform === "linux" ? socketOwnersFault(own) : "only Linux shows that";
   if (fault !== null) {
-    const todo = `use ${OTHER_CHECKS}, or --allow-anyone to check nobody`;
+    const socket = platform === "win32" ? "" : "--listen unix:PATH, ";
+    const todo = `use ${socket}--password-file or --tls-client-ca, or --allow-anyone to check nobody`;
     throw new QuorateError("CONFIG_INVALID", `cannot tell which user connects, because ${fault}; ${todo}`);
   }
   const owners = new SocketOwners();

@@ -1,7 +1,6 @@
 // Tier: component
 /** The check of a connection's user, where that user is unknown. */
 import { once } from "node:events";
-import { Socket } from "node:net";
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { ownUserCheck } from "../../../../apps/etcd/own-user.ts";
 import { SocketOwners } from "../../../../platform/socket-owners.ts";
@@ -33,10 +32,8 @@ describe.runIf(process.platform === "linux")("kv etcd refuses", () => {
 });
 
 test.for([
-  ["darwin", /every user of this machine can connect.* use --listen unix:PATH, --password-file/],
-  ["win32", /every user of this machine can connect.* use --password-file/],
-] as const)("on %s, kv etcd serves every local user, and warns at its start", async ([platform, warning]) => {
-  const warnings: string[] = [];
-  const admits = ownUserCheck((text) => warnings.push(text), platform);
-  expect([await admits(new Socket()), warnings]).toEqual([true, [expect.stringMatching(warning)]]);
+  ["darwin", /cannot tell which user connects.* use --listen unix:PATH, --password-file.*--allow-anyone/],
+  ["win32", /cannot tell which user connects.* use --password-file.*--allow-anyone/],
+] as const)("on %s, kv etcd opens no TCP port to every local user by default", ([platform, refusal]) => {
+  expect(() => ownUserCheck(() => undefined, platform)).toThrow(refusal);
 });
