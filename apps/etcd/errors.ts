@@ -101,6 +101,7 @@ const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {
 };
 
 const MAY_BE_EXECUTED: readonly unknown[] = ["unknown", "executed"];
+const UNANSWERED: readonly unknown[] = ["QUORUM_UNAVAILABLE", "CLOSED", "TIMEOUT", "UNKNOWN_OUTCOME"];
 
 /** The code of an SDK error. `instanceof` would fail, because the SDK may be in another bundle. */
 export function codeOf(error: unknown): string | undefined {
@@ -115,18 +116,17 @@ export function etcdErrorOf(error: unknown): EtcdError {
     message: string;
     detail?: { outcome?: unknown; reason?: unknown; need?: unknown };
   };
-  // The write was sent before the quorum was lost or the server stopped, so it may still be executed.
-  if ((code === "QUORUM_UNAVAILABLE" || code === "CLOSED") && MAY_BE_EXECUTED.includes(detail?.outcome))
-    return timedOut();
-  if (code === "REFUSED" && (detail?.reason === "STORAGE_FULL" || detail?.reason === "MEMORY_FULL")) {
-    if (!MAY_BE_EXECUTED.includes(detail.outcome)) return noSpace();
+  if (code === "ABORTED") return new EtcdError(status.CANCELLED, message);
+  // etcd's clients take a refusal for final, so no write that may have been executed gets one.
+  if (MAY_BE_EXECUTED.includes(detail?.outcome)) {
+    if (detail?.outcome === "executed" || UNANSWERED.includes(code)) return timedOut();
     return new EtcdError(status.UNKNOWN, `it is unknown whether the write was executed; ${message}`);
   }
+  if (code === "REFUSED" && (detail?.reason === "STORAGE_FULL" || detail?.reason === "MEMORY_FULL")) return noSpace();
   if (code === "REFUSED" && detail?.reason === "CONFLICT") return keyNotFound();
   if (code === "NOT_PERMITTED") return new PermissionDenied(message);
   // Too few replicas accept the API server's key.
   if (code === "REFUSED" && detail?.need !== undefined) return new PermissionDenied(message);
-  if (code === "ABORTED") return new EtcdError(status.CANCELLED, message);
   if (code === "TXN_TOO_LARGE" || code === "INVALID_ARGUMENT") return new EtcdError(status.INVALID_ARGUMENT, message);
   const counterpart = COUNTERPARTS[code as ErrorCode];
   return counterpart ? counterpart() : new EtcdError(status.UNKNOWN, `${message}${code ? ` [${code}]` : ""}`);

@@ -93,18 +93,24 @@ export class AtRevision implements Moment {
   }
 }
 
+/** A put of one key, or a deletion. */
+export interface Change {
+  readonly keys: Bounds;
+  readonly isPut: boolean;
+}
+
 /**
  * The intermediate state inside a transaction, which has no revision. A transaction normally changes a key only once,
- * so each entry is read from the revision before or after it. Exception: a key that the transaction puts and later
- * deletes is not found (docs/reference/etcd.md).
+ * so each entry is read from the revision before or after it. Neither has a key that the transaction puts and later
+ * deletes, so a range with such a key cannot be completed.
  */
 export class Between implements Moment {
   readonly #before: AtRevision;
   readonly #after: AtRevision;
-  readonly #changed: readonly Bounds[];
+  readonly #changed: readonly Change[];
 
   /** `revision` is the transaction's; `changed` has exactly the keys that it has changed so far. */
-  constructor(store: Store, revision: number, changed: readonly Bounds[]) {
+  constructor(store: Store, revision: number, changed: readonly Change[]) {
     this.#before = new AtRevision(store, revision - 1);
     this.#after = new AtRevision(store, revision);
     this.#changed = changed;
@@ -126,9 +132,15 @@ export class Between implements Moment {
   }
 
   async #all(bounds: Bounds, keysOnly: boolean): Promise<StoreEntry[]> {
-    const isChanged = ({ key }: StoreEntry): boolean => this.#changed.some((range) => contains(range, key));
+    const isChanged = ({ key }: StoreEntry): boolean => this.#changed.some(({ keys }) => contains(keys, key));
     const before = (await this.#before.all(bounds, keysOnly)).filter((entry) => !isChanged(entry));
     const after = (await this.#after.all(bounds, keysOnly)).filter(isChanged);
+    const deletions = this.#changed.filter(({ isPut }) => !isPut);
+    const stillPut = this.#changed.filter(
+      ({ isPut, keys: { from } }) =>
+        isPut && contains(bounds, from) && !deletions.some(({ keys }) => contains(keys, from)),
+    );
+    if (after.length < stillPut.length) throw new Error("the transaction has deleted a key that it put in this range");
     return [...before, ...after].sort((a, b) => Buffer.compare(a.key, b.key));
   }
 }

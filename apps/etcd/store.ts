@@ -154,14 +154,10 @@ export class Store {
     const { detail } = error as Partial<QuorateError>;
     if (detail?.reason === undefined || detail.outcome !== "unknown") throw error;
     const asking = this.#kv.service.outcome(detail.requestId as RequestId, { timeoutMs: RESOLVE_MS_MAX });
-    const outcome = await asking.catch((cause: unknown) => {
-      // A revoked key cannot ask, and its clients must learn the reason.
-      if (etcdErrorOf(cause) instanceof PermissionDenied) throw error;
-      return null;
-    });
+    const outcome = await asking.catch(() => null);
     if (outcome?.type === "replied") return readResult(outcome.bytes);
     if (outcome?.type === "cancelled") throw withOutcome(error as QuorateError, "not-sent");
-    throw outcome?.type === "executed" || etcdErrorOf(error) instanceof PermissionDenied ? timedOut() : error;
+    throw outcome?.type === "executed" ? timedOut() : error;
   }
 
   /**

@@ -16,9 +16,9 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
 import { codeOf, compacted, failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
-import { type Bounds, boundsOf, only } from "./key-range.ts";
+import { boundsOf, only } from "./key-range.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./messages.ts";
-import { AtRevision, Between, type Moment } from "./moment.ts";
+import { AtRevision, Between, type Change, type Moment } from "./moment.ts";
 import { leaseBytes, numberOf, readRevisionOf } from "./numbers.ts";
 import { deleteOperation, hasChanged, type Operation, putOperation, rangeOperation } from "./operations.ts";
 import { retakingFor, writeRelease } from "./queue-writes.ts";
@@ -262,13 +262,14 @@ interface Seen {
 function seenBy(store: Store, executed: Executed, revision: number): ReadonlyMap<Step, Seen> {
   const steps = stepsOf(executed);
   const last = steps.findLastIndex(hasWritten);
-  const changed: Bounds[] = [];
+  const changed: Change[] = [];
   return new Map(
     steps.map((each, index) => {
       const { step } = each;
       const changesFollow = index <= last;
       const moment = momentOf(store, revision, { changed: [...changed], changesFollow });
-      if (step.operation.changes && hasWritten(each)) changed.push(step.operation.changes);
+      const keys = step.operation.changes;
+      if (keys && hasWritten(each)) changed.push({ keys, isPut: step.name === "response_put" });
       const isBefore = changesFollow && changed.length === 0;
       return [step, { moment, revision: isBefore ? revision - 1 : revision }];
     }),
@@ -279,7 +280,7 @@ function seenBy(store: Store, executed: Executed, revision: number): ReadonlyMap
 function momentOf(
   store: Store,
   revision: number,
-  { changed, changesFollow }: { readonly changed: readonly Bounds[]; readonly changesFollow: boolean },
+  { changed, changesFollow }: { readonly changed: readonly Change[]; readonly changesFollow: boolean },
 ): Moment {
   if (!changesFollow) return new AtRevision(store, revision);
   return changed.length === 0 ? new AtRevision(store, revision - 1) : new Between(store, revision, changed);

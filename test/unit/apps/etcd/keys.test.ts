@@ -172,6 +172,16 @@ describe("etcd Txn", () => {
     expect(keysOf(all.response_range)).toEqual(["a", "c", "d", "e"]);
   });
 
+  test("returns no long range that lacks a key which is put before it and deleted after it", async () => {
+    const apiServer = await startApiServer();
+    for (const key of ["a", "b", "c"]) await put(apiServer, key, "x".repeat(200_000));
+    const nested = (step: object): object => ({ request_txn: { success: [step] } });
+    const [putD, deleteD] = [nested(value("d", "")), nested({ request_delete_range: { key: base64("d") } })];
+    await expect(txn(apiServer, { success: [putD, read, deleteD] })).rejects.toThrow("request timed out");
+    const { responses } = await txn(apiServer, { success: [putD, deleteD, read, value("e", "")] });
+    expect(keysOf(responses[2].response_range)).toEqual(["a", "b", "c"]);
+  });
+
   test.each([
     ["EQUAL", -1, false],
     ["NOT_EQUAL", -1, true],

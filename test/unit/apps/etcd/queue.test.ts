@@ -249,6 +249,17 @@ test.for([
   await expect(one.call("etcdserverpb.KV/Put", { key: base64("k") })).rejects.toThrow(text);
 });
 
+test("a write that was in transit when the key was revoked is not reported as refused", async () => {
+  const { kv, one } = await startServers();
+  const revoked = (detail = {}) => new QuorateError("NOT_PERMITTED", "revoked", { reason: "NOT_PERMITTED", ...detail });
+  vi.spyOn(Commands.prototype, "write").mockRejectedValueOnce(revoked({ outcome: "unknown" }));
+  vi.spyOn(kv.service, "outcome").mockRejectedValueOnce(revoked());
+  await expect(one.call("etcdserverpb.KV/Put", { key: base64("k") })).rejects.toMatchObject({
+    code: 2,
+    details: "it is unknown whether the write was executed; revoked",
+  });
+});
+
 test.for([1, 2, 3, 4, 5, 6, 7, 8])(
   "a lock never has two holders in a random sequence of calls (seed %i)",
   async (seed) => {
