@@ -43,8 +43,11 @@ function taken(statement: ts.Statement) {
 export function exportsOf(path: string): string[] {
   return statementsOf(path).flatMap((statement) => {
     if (isDeclared(statement)) return statement.getText().startsWith("export ") ? [nameOf(statement)] : [];
-    const from = ts.isExportDeclaration(statement) ? taken(statement) : null;
-    return from ? (from.names?.map(({ name }) => name) ?? exportsOf(from.path)) : [];
+    if (!ts.isExportDeclaration(statement)) return [];
+    const listed = statement.exportClause;
+    if (listed && ts.isNamedExports(listed)) return [...listed.elements].map(({ name }) => name.text);
+    const from = taken(statement);
+    return from ? exportsOf(from.path) : [];
   });
 }
 
