@@ -6,7 +6,7 @@
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { consentBytes } from "../../../../protocol/governance/added-clients.ts";
+import { consentBytes, encodeAddedGrant } from "../../../../protocol/governance/added-clients.ts";
 import { encodeJointWrite } from "../../../../protocol/governance/joint-write.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { encodeNamedGrant, encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
@@ -15,9 +15,9 @@ import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
 import { encodeSpaceReport } from "../../../../protocol/ordering/space-report.ts";
 import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
-import { KEY_COUNT_TARGET, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { encodeStoreCommand, KEY_COUNT_TARGET, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
-import { LEVEL_8, LEVEL_9, LEVEL_12 } from "../../../support/levels.ts";
+import { LEVEL_8, LEVEL_9, LEVEL_12, LEVEL_13 } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, CLUSTER } from "../fixtures.ts";
 import { jointWrite, successor, type Writes } from "../rules/fixture.ts";
 import type { Known } from "./commands.ts";
@@ -51,6 +51,13 @@ const naming = (key: Uint8Array, name: string): Unsigned => ({ type: "name", bod
 
 const applying = (writes: Writes): Unsigned => ({ type: "apply", body: jointWrite(writes) });
 
+type App = (typeof APPS)[number];
+
+const addedBy = (parent: Digest, app: App) => ({
+  name: `${parent === BOB ? "bob" : "alice"}/app`,
+  consent: nodeCrypto.signer(app.signSeed)(consentBytes({ cluster: CLUSTER, parent })),
+});
+
 export const FOUNDING: readonly Unsigned[] = [
   naming(ADMINISTRATOR.signKey, "alice"),
   naming(bytesOf(ALICE), "alice"),
@@ -69,6 +76,7 @@ export class Parties {
 
   statement(level: number): Unsigned {
     const random = this.#random;
+    if (level >= LEVEL_13 && random.chance(0.7)) return this.#statementOfLevel13();
     if (level >= LEVEL_8 && random.chance(0.3)) return this.#statementOfLevel8();
     if (random.chance(0.04)) return { type: "revoke", body: encodePartyRevocation({ party: "bob", except: null }) };
     if (random.chance(0.1)) return { type: "grant", body: encodeNamedGrant(this.#grant(APPS[3]), "bob/app") };
@@ -104,6 +112,14 @@ export class Parties {
     const random = this.#random;
     if (random.chance(0.3)) return naming(BOBS_ADMINISTRATOR.signKey, random.pick(["bob", "robert"]));
     return applying(successor(random.pick(PARTIES), random.pick([...PARTIES, "no party", null])));
+  }
+
+  #statementOfLevel13(): Unsigned {
+    const random = this.#random;
+    return applying({
+      ".quorate/rule/f/": random.pick(["owned per-folder shared", "append per-folder shared"]),
+      ".quorate/rule/l/": random.pick(["append numbered shared", "append numbered shared", "append shared"]),
+    });
   }
 
   #commandOfLevel8(client: Digest, { revision }: Known): StoreCommand {
@@ -156,16 +172,42 @@ export class Parties {
     ]);
   }
 
+  /** `f/` has a per-folder rule, and `l/` mostly a numbered one. */
+  #commandOfLevel13(client: Digest, { leases }: Known): StoreCommand {
+    const random = this.#random;
+    const key = utf8(random.pick(["f/p", "f/p", "f/p/1", "f/q", "f/q/1", "l/1", "n/1", "n/2"]));
+    const lease = random.chance(0.85) ? EMPTY : (leases.at(-1) ?? EMPTY);
+    const value = utf8(random.pick(["7", "-1", "text"]));
+    const append = { type: "append", prefix: utf8(random.pick(["l/", "l/", "f/p/", "n/"])), value, lease } as const;
+    const [min, max] = [random.pick([null, null, 0n]), random.pick([null, null, 8n])];
+    const increment = {
+      type: "increment",
+      key,
+      by: random.pick([1n, 5n, -3n, 2n ** 63n - 1n]),
+      min,
+      max,
+      lease,
+    } as const;
+    const set = { type: "set", key, value, lease, ifRevision: null } as const;
+    const operations = Array.from({ length: 3 }, () => encodeStoreCommand(random.pick([append, increment, set])));
+    const grant = encodeAddedGrant(this.#grant(APPS[2]), ["c/"]);
+    return random.pick<StoreCommand>([
+      ...[append, append, increment, increment, increment, set, set, set],
+      { type: "delete", key, ifRevision: null },
+      { type: "txn", conditions: [], success: operations, failure: [] },
+      { type: "addClient", grant, ...addedBy(client, APPS[2] as App) },
+    ]);
+  }
+
   command(client: Digest, level: number, known: Known): StoreCommand {
     const random = this.#random;
+    if (level >= LEVEL_13 && random.chance(0.6)) return this.#commandOfLevel13(client, known);
     if (level >= LEVEL_12 && random.chance(0.4)) return this.#commandOfLevel12(known);
     if (level >= LEVEL_9 && random.chance(0.35)) return this.#commandOfLevel9(known);
     if (level >= LEVEL_8 && random.chance(0.4)) return this.#commandOfLevel8(client, known);
     const [key, app] = [random.pick(KEYS), random.pick(APPS)];
     const put = (name: string, value: string) =>
       ({ type: "set", key: utf8(name), value: utf8(value), lease: EMPTY, ifRevision: null }) as const;
-    const consent = nodeCrypto.signer(app.signSeed)(consentBytes({ cluster: CLUSTER, parent: client }));
-    const name = `${client === BOB ? "bob" : "alice"}/app`;
     if (random.chance(0.45)) return put(key, "v".repeat(random.pick([1, 1, 1, 2_000])));
     return random.pick<StoreCommand>([
       { type: "delete", key: utf8(key), ifRevision: null },
@@ -174,7 +216,7 @@ export class Parties {
       { type: "grantLease", id: null, seconds: 5 },
       { type: "whoami" },
       { type: "rules" },
-      { type: "addClient", grant: this.#grant(app), name, consent },
+      { type: "addClient", grant: this.#grant(app), ...addedBy(client, app) },
       random.chance(0.3) ? { type: "revokeClient", client: bytesOf(idOf(app)) } : { type: "whoami" },
     ]);
   }
@@ -188,7 +230,7 @@ export class Parties {
     });
   }
 
-  #grant(app = APPS[0] as (typeof APPS)[number]): Uint8Array {
+  #grant(app = APPS[0] as App): Uint8Array {
     const write = this.#random.pick([[""], ["a/"], ["b/", "n/"]]);
     return encodeGrant({ keys: publicKeysBytes(app), expiresMs: 0, read: [""], write });
   }

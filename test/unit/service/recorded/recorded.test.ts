@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { LEVEL_12 } from "../../../support/levels.ts";
+import { LEVEL_13 } from "../../../support/levels.ts";
 import { sampled } from "../../../support/soak.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
@@ -24,9 +24,9 @@ test("replaying recorded protocol level 0 batches produces the same results and 
   }
 });
 
-test("the backward compatibility tests have recorded executions for protocol levels 1 to 12", () => {
+test("the backward compatibility tests have recorded executions for protocol levels 1 to 13", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
-    expect.arrayContaining(Array.from({ length: LEVEL_12 }, (_, at) => at + 1)),
+    expect.arrayContaining(Array.from({ length: LEVEL_13 }, (_, at) => at + 1)),
   );
 });
 
