@@ -4,9 +4,10 @@ import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/ba
 import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { optionsOf, Signature } from "./entrance.ts";
 import { findDropped, findLoss } from "./json-loss.ts";
-import { parseJson, stringifyJson, validateJson, withStoredDigits } from "./json-numbers.ts";
+import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
 import { FLAG, kind, orNone } from "./kinds.ts";
 import { sameValue } from "./same-value.ts";
+import { validateJson } from "./schema-integers.ts";
 
 const JSON_CALL = new Signature("json", {
   schema: orNone(kind("a schema, such as one of zod,", (value) => "~standard" in Object(value))),

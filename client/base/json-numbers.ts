@@ -1,7 +1,6 @@
 /** Reads and writes JSON without rounding its numbers. */
 
 import { isRecord } from "./kinds.ts";
-import { sameValue } from "./same-value.ts";
 
 interface RawJson {
   readonly rawJSON: string;
@@ -14,49 +13,21 @@ const Json = JSON as unknown as {
   isRawJSON(value: unknown): value is RawJson;
 };
 
-/**
- * An integer beyond 2^53 becomes a bigint, unless it is *ambiguous*: a number prints it with the same digits, so the
- * program may have written it as one. `ambiguous` converts such an integer.
- */
-export function parseJson(text: string, ambiguous: (digits: string) => unknown = Number): unknown {
-  // A reviver is several times slower.
-  if (!/(?<![\d.])(?:\d{17}|9\d{15})/.test(text)) return JSON.parse(text);
-  return Json.parse(text, (_, value, { source }) => {
-    if (typeof value !== "number" || Number.isSafeInteger(value) || !/^-?\d+$/.test(source)) return value;
-    return source === `${value}` ? ambiguous(source) : BigInt(source);
-  });
+/** Whether a number prints this integer with the same digits, so that the program may have written it as one. */
+export function isAmbiguous(digits: string): boolean {
+  return digits === `${Number(digits)}`;
 }
 
-/**
- * Gives `validate` the ambiguous integers as bigints or as numbers, whichever keeps more of them in its result. That it
- * accepts bigints says too little: a schema with a fallback, such as `z.number().catch(0)`, accepts and replaces them.
- * @throws what `parse` or `validate` throws for the numbers
- */
-export function validateJson<T>(text: string, parse: typeof parseJson, validate: (value: unknown) => T): T {
-  const integers: string[] = [];
-  const withNumbers = parse(text, (digits) => {
-    integers.push(digits);
-    return Number(digits);
-  });
-  if (integers.length === 0) return validate(withNumbers);
-  const read = (value: unknown): { readonly result: T; readonly kept: number } | null => {
-    try {
-      const result = validate(value);
-      const shown = new Set(stringifyJson(result)?.match(/-?\d{16,}/g));
-      return { result, kept: integers.filter((digits) => shown.has(digits)).length };
-    } catch {
-      return null;
-    }
-  };
-  const exact = read(parse(text, BigInt));
-  if (exact === null) return validate(withNumbers);
-  if (exact.kept === integers.length) return exact.result;
-  const rounded = read(withNumbers);
-  if (rounded === null || rounded.kept < exact.kept) return exact.result;
-  if (rounded.kept > exact.kept) return rounded.result;
-  // The result hides the digits. The bigints were of no use if junk in their place gives the same result.
-  const junk = read(parse(text, Symbol));
-  return junk !== null && sameValue(junk.result, exact.result) ? rounded.result : exact.result;
+/** `convert` gets each integer beyond 2^53. By default, it becomes a bigint unless it is ambiguous. */
+export function parseJson(
+  text: string,
+  convert: (digits: string) => unknown = (digits) => (isAmbiguous(digits) ? Number : BigInt)(digits),
+): unknown {
+  // A reviver is several times slower.
+  if (!/(?<![\d.])(?:\d{17}|9\d{15})/.test(text)) return JSON.parse(text);
+  return Json.parse(text, (_, value, { source }) =>
+    typeof value !== "number" || Number.isSafeInteger(value) || !/^-?\d+$/.test(source) ? value : convert(source),
+  );
 }
 
 /** Writes a bigint as an integer. */

@@ -65,6 +65,43 @@ test.each<[string, z.ZodType, unknown]>([
   expect(read("-1799458800123456800", json(schema))).toBe(expected);
 });
 
+const [NS, ID] = [1799458800123456800, 1799458800123457000n];
+
+test.each<[string, z.ZodRawShape, object]>([
+  ["a number beside a bigint", { ns: z.number(), id: z.coerce.bigint() }, { id: ID }],
+  ["a fallback beside a bigint", { id: z.coerce.bigint() }, { id: ID }],
+  ["a fallback beside a strict bigint", { id: z.bigint() }, { id: ID }],
+  ["a fallback beside a list of bigints", { ids: z.array(z.bigint()) }, { ids: [ID, 2n ** 53n + 1n] }],
+  ["a fallback whose digits are also in a text", { name: z.string() }, { name: `job/${NS}` }],
+  ["a fallback whose digits are also in another field", { copy: z.unknown() }, { copy: BigInt(`${NS}`) }],
+])("each field gets its own form of a large integer: %s", (_, shape, others) => {
+  const schema = z.object({ ns: z.number().catch(0), count: z.number(), ...shape });
+  const textOf = (count: number): string => utf8.decode(json().encode({ ns: NS, count, ...others }));
+  for (const codec of [json<object>(schema), json<object>(schema.catch({} as never))]) {
+    expect(read(textOf(1), codec)).toEqual({ ns: NS, count: 1, ...others });
+    expect(rewritten(textOf(1), (old) => ({ ...old, count: 2 }), codec)).toBe(textOf(2));
+  }
+});
+
+test("a converted number is read beside a field that differs in each validation", () => {
+  let calls = 0;
+  const schema = z.object({ ns: z.number().transform(Math.sign).catch(0), at: z.number().default(() => calls++) });
+  expect(read(`{"ns":${NS}}`, json(schema)).ns).toBe(1);
+});
+
+test("a fallback does not replace an integer that a number cannot hold", () => {
+  const text = `{"ns":1799458800123456789,"other":${NS}}`;
+  const other = z.number();
+  for (const schema of [
+    z.object({ ns: z.number().catch(0), other }),
+    z.object({ ns: other, other }).catch({} as never),
+  ])
+    expect(() => read(text, json(schema))).toThrow("1799458800123456789 only as a number");
+  const hex = z.union([z.number(), z.bigint().transform((id) => id.toString(16))]);
+  expect(read("9007199254740993", json(hex))).toBe("20000000000001");
+  expect(read("9007199254740993", json(z.string().catch("none")))).toBe("none");
+});
+
 test("update and transact keep the digits of the numbers that they do not change", async () => {
   const { clock, kv } = await connectedToService();
   const numbers = "12345678.12345678901234567890123,9007199254740993.0,9007199254740993,1e-400,1e400,-1E500,1.0,1,-0";
