@@ -42,7 +42,11 @@ export function draw<K extends keyof SVGElementTagNameMap>(
   return element;
 }
 
-export function button(label: string, onClick: () => void, attributes: Attributes = {}): HTMLButtonElement {
+export function button(
+  label: string,
+  onClick: (click: MouseEvent) => void,
+  attributes: Attributes = {},
+): HTMLButtonElement {
   const element = make("button", { type: "button", ...attributes }, label);
   element.addEventListener("click", onClick);
   return element;

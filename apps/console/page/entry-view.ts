@@ -1,6 +1,7 @@
 /**
  * Shows and edits one key. Guarantees:
- * - A change or deletion replaces only a version that the page shows.
+ * - A change or deletion replaces only a version that the page shows. If that version arrived during a conflict, the
+ *   first click only says so.
  * - A key keeps its lease.
  * - Typed text stays in its field until the store has exactly these bytes, or the user confirms that it may go.
  */
@@ -19,6 +20,7 @@ import { VersionsView } from "./versions-view.ts";
 
 const READ_AGAIN_MS = 1_000;
 const LATE = "The cluster did not respond in time. The change may still take effect, so check the key again later.";
+const CHANGED_AGAIN = "The key has changed again. Check it above, then press the button once more.";
 const NOTHING = new Uint8Array();
 /** If the rights cannot be read, every edit is offered, and the replicas decide. */
 const UNKNOWN_RIGHTS: EditRights = { save: true, delete: true, text: "", command: null };
@@ -70,7 +72,8 @@ export class EntryView {
   readonly #conflictText = make("p", { class: "problem", role: "alert" });
   readonly #theirs = new ValueField("theirs", "Stored value", () => undefined);
   /** Apart from `#save`, so that a click that was meant for the old version cannot replace the new one. */
-  readonly #overwrite = button("Save my text anyway", () => void this.#write(this.#revision), { class: "primary" });
+  readonly #overwrite = button("Save my text anyway", (click) => void this.#saveAnyway(click), { class: "primary" });
+  readonly #changedAgain = make("p", { class: "problem", role: "alert", hidden: true });
   readonly #conflict = make(
     "div",
     { class: "conflict" },
@@ -78,6 +81,7 @@ export class EntryView {
     this.#theirs.label,
     this.#theirs.element,
     this.#overwrite,
+    this.#changedAgain,
   );
   readonly #versions: VersionsView | null;
   /** Null for a new key. */
@@ -86,6 +90,8 @@ export class EntryView {
   #entry: Entry<Uint8Array> | null | undefined;
   /** The revision that the text in the field is based on; 0 if the key did not exist. */
   #base = 0n;
+  /** The revision of the conflict that the user was last told of; null without a conflict. */
+  #told: bigint | null = null;
   /** The value of the last save, until a read shows it. Its response may be late, or lost. */
   #sent: Uint8Array | null = null;
   #isBusy = false;
@@ -209,6 +215,8 @@ export class EntryView {
       set(this.#discard.button, "hidden", !this.#isUnsaved);
       set(this.#conflict, "hidden", !this.#hasConflict);
     });
+    this.#told = this.#hasConflict ? (this.#told ?? this.#revision) : null;
+    if (this.#told !== this.#revision) tell(this.#changedAgain, "");
     if (!this.#hasConflict) return;
     const changed = `Someone else ${this.#entry ? "changed" : "deleted"} this key in the meantime.`;
     write(this.#conflictText, `${this.#key ? changed : "This key already exists."} Your text is not saved.`);
@@ -333,6 +341,16 @@ export class EntryView {
       begun = true;
       if (changed) await this.#readWithRetries(key);
     }
+  }
+
+  /** A later version may have arrived too briefly before the click to be seen. */
+  async #saveAnyway(click: MouseEvent): Promise<void> {
+    // The second half of a double click would confirm a message that nobody has read.
+    if (this.#isBusy || click.detail > 1) return;
+    if (this.#told === this.#revision) await this.#write(this.#revision);
+    if (!this.#hasConflict || this.#told === this.#revision) return;
+    this.#told = this.#revision;
+    tell(this.#changedAgain, CHANGED_AGAIN);
   }
 
   async #write(ifRevision: bigint): Promise<void> {
