@@ -1,6 +1,7 @@
 /**
  * Finds the user at the other end of a local TCP connection, in Linux's socket tables (proc_net(5)). Guarantees:
- * 1. Only an established socket that a process holds names a user. The kernel shows closed ones with uid 0.
+ * 1. Only a connected socket that a process holds names a user. It may have closed its sending side. The kernel shows
+ *    fully closed ones with uid 0.
  * 2. The answer is about the given connection, never about a later one from the same port.
  * 3. A read walks all sockets of the machine, so one runs at a time, off the event loop, for all waiting connections.
  */
@@ -11,8 +12,8 @@ import { endianness } from "node:os";
 
 /** systemd's `ProcSubset=pid` hides /proc/net, but not these. */
 const [IPV4_TABLE, IPV6_TABLE] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
-/** Captures the local end, the remote end and the uid of a row with state 01 and an inode. */
-const ESTABLISHED = /^ *\d+: (\w+:\w+) (\w+:\w+) 01 \S+ \S+ \S+ +(\d+) +\d+ [1-9]/gm;
+/** Captures both ends and the uid of a row with an inode, in the state ESTABLISHED, FIN_WAIT1 or FIN_WAIT2. */
+const HELD = /^ *\d+: (\w+:\w+) (\w+:\w+) 0[145] \S+ \S+ \S+ +(\d+) +\d+ [1-9]/gm;
 /** A table is not a snapshot: a read can skip a row while other sockets close. */
 const READS_MAX = 3;
 /** How the IPv6 table begins an IPv4 address, for a client with a dual-stack socket. */
@@ -35,13 +36,20 @@ export class SocketOwners {
     const { localAddress, localPort, remoteAddress, remotePort } = socket;
     if (!localAddress || !localPort || !remoteAddress || !remotePort) return null;
     const [peer, own] = [endOf(remoteAddress, remotePort), endOf(localAddress, localPort)];
+    const first = await this.#ownerOf(peer, own);
+    // A row is not atomic: a socket that closes while it is printed can show its inode with uid 0.
+    const uid = first === 0 ? await this.#ownerOf(peer, own) : first;
+    return uid !== null && uid === first && (await isConnected(socket)) ? uid : null;
+  }
+
+  async #ownerOf(peer: string, own: string): Promise<number | null> {
     const isIpv4 = peer.length < MAPPED.length;
     for (let reads = 0; reads < READS_MAX; reads++) {
       const uid = isIpv4
         ? ((await this.#ipv4.next()).get(`${peer} ${own}`) ??
           (await this.#ipv6.next()).get(`${MAPPED}${peer} ${MAPPED}${own}`))
         : (await this.#ipv6.next()).get(`${peer} ${own}`);
-      if (uid !== undefined) return (await isConnected(socket)) ? uid : null;
+      if (uid !== undefined) return uid;
     }
     return null;
   }
@@ -79,7 +87,7 @@ class SharedTable {
     this.#next ??= this.#running.then(async () => {
       this.#next = null;
       const text = await this.#read().catch(() => "");
-      return new Map(text.matchAll(ESTABLISHED).map(([, local, remote, uid]) => [`${local} ${remote}`, Number(uid)]));
+      return new Map(text.matchAll(HELD).map(([, local, remote, uid]) => [`${local} ${remote}`, Number(uid)]));
     });
     this.#running = this.#next;
     return this.#next;

@@ -160,5 +160,11 @@ function dispatcher(
 export function http1Server(json: Pick<JsonServer, "request" | "upgrade">): Server {
   // A watch's request body may stay open.
   const options = { shouldUpgradeCallback, requestTimeout: 0, keepAliveTimeout: 0 };
-  return createHttpServer(options, json.request).on("upgrade", json.upgrade);
+  const server = createHttpServer(options, (request, response) => {
+    // As in etcd, a client that closes its sending side still gets a probe's answer, but cancels a call: it looks like
+    // a client that is gone, which must not get a lock. A response without a socket may be queued behind a call.
+    request.socket.allowHalfOpen = request.method !== "POST" && response.socket !== null;
+    void json.request(request, response);
+  });
+  return Object.assign(server, { httpAllowHalfOpen: true }).on("upgrade", json.upgrade);
 }

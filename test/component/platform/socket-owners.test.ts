@@ -19,6 +19,12 @@ describe.runIf(process.platform === "linux")("the user of a real connection", ()
     expect(await new SocketOwners().peerOf(accepted)).toBe(process.geteuid?.());
   });
 
+  test("is found if the client has closed only its sending side", async () => {
+    const { client, accepted } = await connected();
+    await once(client.end("request"), "finish");
+    expect(await new SocketOwners().peerOf(accepted)).toBe(process.geteuid?.());
+  });
+
   test("is unknown if the client has sent its request and closed", async () => {
     const { client, accepted } = await connected();
     await new Promise((resolve) => client.write("request", resolve));
@@ -28,8 +34,9 @@ describe.runIf(process.platform === "linux")("the user of a real connection", ()
 
   test("is unknown after a reset, even if the table has an established socket at the client's port", async () => {
     const { client, accepted } = await connected();
+    let table: string | undefined;
     const owners = new SocketOwners(async (path) => {
-      const table = await readFile(path, "latin1");
+      table ??= await readFile(path, "latin1");
       if (!client.destroyed) await once(client.resetAndDestroy(), "close");
       return table;
     });

@@ -369,6 +369,6 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/component/platform/socket-owners.test.ts",
     file: "platform/socket-owners.ts",
     find: "(await isConnected(socket)) ? uid : null",
-    replace: "uid",
+    replace: "true ? uid : null",
   },
 ];

@@ -28,7 +28,9 @@ test.for([
   ["an established socket of root", row(CLIENT, SERVER, { uid: 0 }), 0],
   ["a socket in TIME_WAIT", row(CLIENT, SERVER, { state: "06", uid: 0, inode: 0 }), null],
   ["a closed socket in FIN_WAIT2", row(CLIENT, SERVER, { state: "05", uid: 0, inode: 0 }), null],
-  ["a half-closed socket", row(CLIENT, SERVER, { state: "05" }), null],
+  ["a half-closed socket in FIN_WAIT1", row(CLIENT, SERVER, { state: "04" }), 1_000],
+  ["a half-closed socket in FIN_WAIT2", row(CLIENT, SERVER, { state: "05" }), 1_000],
+  ["a later socket that is still connecting", row(CLIENT, SERVER, { state: "02" }), null],
   ["a socket that no process holds", row(CLIENT, SERVER, { uid: 0, inode: 0 }), null],
   ["a socket with the same port at another address", row("0200007F:C350", SERVER), null],
   ["a socket with the same port and another server", row(CLIENT, "0100007F:094C"), null],
@@ -45,6 +47,13 @@ test("an IPv6 address is found in its full form", async () => {
 
 test("a row that one read has skipped is found by the next", async () => {
   expect(await ownersIn("", row(CLIENT, SERVER)).owners.peerOf(connection())).toBe(1_000);
+});
+
+test("a socket that was closed while its row was printed is not root's", async () => {
+  const [torn, closed] = [{ uid: 0 }, { uid: 0, inode: 0 }].map((rest) =>
+    row(CLIENT, SERVER, { state: "05", ...rest }),
+  );
+  expect(await ownersIn(torn as string, closed as string).owners.peerOf(connection())).toBeNull();
 });
 
 test("connections that arrive together share a read, and a later one never uses it", async () => {

@@ -7,7 +7,8 @@ import { request } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, Socket } from "node:net";
 import { join } from "node:path";
-import { json } from "node:stream/consumers";
+import { json, text } from "node:stream/consumers";
+import { setImmediate } from "node:timers/promises";
 import { Client, credentials } from "@grpc/grpc-js";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { type ApiServer, type ApiServerOptions, serveEtcd } from "../../../../apps/etcd/api-server.ts";
@@ -141,6 +142,33 @@ test("MemberList names the URLs of --advertise-client-urls", async () => {
   expect(members).toMatchObject([{ clientURLs: advertiseClientUrls }]);
 });
 
+const httpRequest = (line: string, body = ""): string =>
+  `${line} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+
+function dial({ url }: ApiServer): Socket {
+  const socket = connect(Number(new URL(url).port), host);
+  onTestFinished(() => void socket.destroy());
+  return socket;
+}
+
+test.for(["/version", "/health", "/metrics"])("a client that half-closes, as nc -N does, gets %s", async (path) => {
+  // An answer that takes a turn of the event loop is not ready when the client's end arrives.
+  const server = await serve(undefined, undefined, { ask: () => setImmediate([]) });
+  expect(await text(dial(server).end(httpRequest(`GET ${path}`)))).toMatch(/^HTTP\/1.1 200/);
+});
+
+test.for(["before", "after"])("a half-close ends a watch, also with a probe %s it", async (order) => {
+  const requests = [httpRequest("GET /version"), httpRequest("POST /v3/watch", '{"create_request":{"key":"YQ=="}}')];
+  const socket = dial(await serve());
+  socket.write((order === "before" ? requests : requests.toReversed()).join(""));
+  let received = "";
+  for await (const chunk of socket) {
+    received += chunk;
+    if (received.includes('"created":true')) socket.end();
+  }
+  expect(received).toContain('"created":true');
+});
+
 describe.runIf(process.platform === "linux")("another user of the machine", () => {
   const own = process.geteuid?.() ?? 0;
   /** The server takes itself for another user than this process. */
@@ -154,6 +182,11 @@ describe.runIf(process.platform === "linux")("another user of the machine", () =
     const server = await serveAsOther(undefined, undefined, { warn: (text) => logged.push(text) });
     for (const path of ["kv/put", "kv/range"]) await expect(post(server, path, { key: btoa("a") })).rejects.toThrow();
     expect(logged).toEqual([expect.stringMatching(`^refused a connection of uid ${own} .*--allow-anyone`)]);
+  });
+
+  test("is refused after a half-close too", async () => {
+    const socket = dial(await serveAsOther()).end(httpRequest("GET /version"));
+    expect(await text(socket).catch(() => "")).toBe("");
   });
 
   test("is refused with TLS alone, and served with a client certificate", async () => {

@@ -15,6 +15,7 @@ describe.runIf(process.platform === "linux")("kv etcd refuses", () => {
   test("a connection that has closed, and does not log it", async () => {
     const { client, accepted } = await connected();
     await once(client.end("request"), "finish");
+    await once(client.destroy(), "close");
     const logged: string[] = [];
     const admits = ownUserCheck((text) => logged.push(text));
     expect([await admits(accepted), logged]).toEqual([false, []]);
