@@ -27,8 +27,13 @@ export interface NamedEntries {
 export interface ServiceState {
   /** Only for the key-value service, which has several name spaces. */
   readonly named?: NamedEntries | undefined;
-  /** @internal The key-value service calls this when it is created, so that a service around it need not forward it. */
-  adopt?(counter: CommandCounter): void;
+  /**
+   * @internal The key-value service calls this when it is created, so that a service around it need not forward it.
+   * `plainStore` is that service, unless it is of a subclass.
+   */
+  adopt?(counter: CommandCounter, plainStore?: Service): void;
+  /** @internal True if the replica runs the key-value service itself, so that no other code sees its bytes. */
+  readonly isStoreAlone?: boolean | undefined;
   /** The memory that the service may use for caches. It is lower in a small heap, and falls as the heap fills. */
   readonly cacheBytesMax?: number | undefined;
   /** The stored bytes, never in a `Buffer`. They may not be a copy, so the caller must not change them. */

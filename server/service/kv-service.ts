@@ -34,7 +34,7 @@ import type {
   ServiceState,
 } from "./contract.ts";
 import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
-import { isLatin1 } from "./service-space.ts";
+import { handedOut, isLatin1 } from "./service-space.ts";
 import { type Rehearsal, StoreCounter } from "./store/command-counter.ts";
 import { accessOf, type Outcome, type Parts, rowOf } from "./store/commands.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory, Version } from "./store/contract.ts";
@@ -99,6 +99,7 @@ export class KvService implements Service {
   /** Null means level 0. */
   #levelSource: (() => number) | null;
   readonly #level = (): number => this.#levelSource?.() ?? 0;
+  readonly #state: ServiceState;
   readonly #store: KvStore;
   readonly #leases: Leases;
   readonly #meter: WorkMeter;
@@ -116,6 +117,7 @@ export class KvService implements Service {
    * on your own state, it has neither history nor leases, and needs only `load`, `execute` and `query`.
    */
   constructor(state: ServiceState, level?: () => number) {
+    this.#state = state;
     this.#levelSource = level ?? null;
     const answers = new ValueCache({ read: () => state.cacheBytesMax ?? ANSWERS_BYTES_MAX, newest: () => 0 });
     this.#store = new KvStore({
@@ -167,7 +169,7 @@ export class KvService implements Service {
       execute: KvService.prototype.execute,
       rehearse: (bytes, context) => this.#rehearse(bytes, context),
     });
-    state.adopt?.(this.#counter);
+    state.adopt?.(this.#counter, new.target === KvService ? this : undefined);
   }
 
   followLevel(level: () => number): void {
@@ -327,7 +329,11 @@ export class KvService implements Service {
     this.#meter.beginCommand(this.#counter.useOf(bytes, command));
     if (command === null) return MALFORMED;
     const outcome = this.#run(command, context);
-    return encoded(context.replyFull && this.#level() >= SINCE.rules ? shortened(outcome) : outcome);
+    return this.#resultOf(context.replyFull && this.#level() >= SINCE.rules ? shortened(outcome) : outcome);
+  }
+
+  #resultOf(outcome: Outcome): Uint8Array {
+    return handedOut(this.#state, encoded(outcome));
   }
 
   #rehearse(bytes: Uint8Array, context: ExecutionContext): Rehearsal {
@@ -361,9 +367,9 @@ export class KvService implements Service {
     // Not `answered`, which would allocate a closure for each get.
     try {
       const outcome = row.query?.(this.#parts, command);
-      return outcome ? encoded(outcome) : null;
+      return outcome ? this.#resultOf(outcome) : null;
     } catch (error) {
-      if (error instanceof Refusal) return encoded(error.result);
+      if (error instanceof Refusal) return this.#resultOf(error.result);
       throw error;
     }
   }

@@ -5,7 +5,7 @@
 import { bytesOf, latin1, ownCopyOf } from "../../protocol/base/bytes.ts";
 import { Malformed } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import type { CommandCounter, NamedEntries, ServiceState } from "./contract.ts";
+import type { CommandCounter, NamedEntries, Service, ServiceState } from "./contract.ts";
 import { type ReplicatedState, SERVICE_SPACE, WIDE_SPACE } from "./state.ts";
 
 const BEYOND_LATIN1 = /[\u0100-\uffff]/;
@@ -27,11 +27,21 @@ export function wideKeyOf(name: string): string {
   return key;
 }
 
+/**
+ * The disk gives a part of a Buffer, and memory a part of a slab. A service that could tell them apart, as `toString`
+ * and many encoders do, would compute other results on another replica. The store alone needs no copy.
+ */
+export function handedOut(state: ServiceState, bytes: Uint8Array): Uint8Array {
+  return state.isStoreAlone ? bytes : ownCopyOf(bytes);
+}
+
 export class ServiceSpace implements ServiceState {
   readonly #state: ReplicatedState;
   readonly #level: () => number;
   /** The counter of the first store that was created on this state. */
   adopted: CommandCounter | undefined;
+  #plainStore: Service | undefined;
+  isStoreAlone = false;
 
   constructor(state: ReplicatedState, level: () => number) {
     this.#state = state;
@@ -43,24 +53,34 @@ export class ServiceSpace implements ServiceState {
   }
 
   get named(): NamedEntries {
-    return this.#state;
+    return this.isStoreAlone ? this.#state : this.#copying;
   }
 
-  adopt(counter: CommandCounter): void {
+  readonly #copying: NamedEntries = {
+    get: (name) => this.#handOut(this.#state.get(name)),
+    getOlder: (name) => this.#handOut(this.#state.getOlder(name)),
+    release: (name) => this.#state.release(name),
+    set: (name, value) => this.#state.set(name, value),
+    delete: (name) => this.#state.delete(name),
+  };
+
+  adopt(counter: CommandCounter, plainStore?: Service): void {
     this.adopted ??= counter;
+    this.#plainStore ??= plainStore;
     this.#state.hasStore = true;
   }
 
-  /**
-   * The disk gives a part of a Buffer, and memory a part of a slab. A service that could tell them apart, as
-   * `toString` and many encoders do, would compute other results on another replica. The store reads too many values to
-   * copy each.
-   */
+  /** Call with the service that the replica runs. */
+  serve(service: Service): void {
+    this.isStoreAlone = service === this.#plainStore;
+  }
+
   get(key: string): Uint8Array | undefined {
-    const value = this.#state.get(this.#nameOf(key));
-    if (value === undefined) return undefined;
-    if (!this.adopted) return ownCopyOf(value);
-    return Buffer.isBuffer(value) ? new Uint8Array(value.buffer, value.byteOffset, value.length) : value;
+    return this.#handOut(this.#state.get(this.#nameOf(key)));
+  }
+
+  #handOut(value: Uint8Array | undefined): Uint8Array | undefined {
+    return value && handedOut(this, value);
   }
 
   set(key: string, value: Uint8Array): void {

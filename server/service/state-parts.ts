@@ -99,6 +99,7 @@ export class StateParts {
     });
     const space = new ServiceSpace(this.state, level);
     this.service = options.service(space, level);
+    space.serve(this.service);
     this.service.followLevel?.(level);
     this.shared = this.service.joinParties?.(this.parties) ?? null;
     this.commands = new CommandRunner({

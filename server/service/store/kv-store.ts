@@ -22,6 +22,7 @@ import type { UsageSurvey } from "../../../protocol/governance/usage-read.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/settings.ts";
 import { STAMP_BYTES, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
+import { handedOut } from "../service-space.ts";
 import { numberName, SINCE_ENTRY } from "../state.ts";
 import type { ServiceSpaceUse } from "../store-extension.ts";
 import { Ages } from "./ages.ts";
@@ -361,7 +362,7 @@ export class KvStore implements Store, StoreHistory {
     const header = readBaseHeader(value);
     if (header.lease !== "" && this.#level() < SINCE.store) throw new Malformed("STORED_VERSION");
     this.#index.loadBase(key, header, value);
-    if (this.listener?.wants(key)) this.listener.changed(changeIn(key, header.modRevision, readBase(value)));
+    this.#tellBase(key, header.modRevision, value);
   }
 
   /** Loads an entry of the name spaces that level 2 adds. @throws Malformed */
@@ -493,7 +494,7 @@ export class KvStore implements Store, StoreHistory {
     const writer = this.#scratch.reset(BASE_HEADER_BYTES + value.length);
     const entry = writeBase(writer, { createRevision, modRevision: revision, version }, value).view();
     this.#state.set(key, entry);
-    if (this.listener?.wants(key)) this.listener.changed(changeIn(key, revision, readBase(entry)));
+    this.#tellBase(key, revision, entry);
   }
 
   /** Runs before each write from level 2 on. The first call counts the earlier entries for the summary. */
@@ -544,7 +545,13 @@ export class KvStore implements Store, StoreHistory {
   /** Passes the key table's own string, so that the listener can retain it at no memory cost. */
   #tell(key: string, slot: number, revision: number, entry: Uint8Array): void {
     if (!this.listener?.wants(key)) return;
-    this.listener.changed(changeIn(this.#keys.key(slot), revision, readChange(entry, revision)));
+    const content = readChange(handedOut(this.#state, entry), revision);
+    this.listener.changed(changeIn(this.#keys.key(slot), revision, content));
+  }
+
+  #tellBase(key: string, revision: number, entry: Uint8Array): void {
+    if (this.listener?.wants(key))
+      this.listener.changed(changeIn(key, revision, readBase(handedOut(this.#state, entry))));
   }
 
   /**

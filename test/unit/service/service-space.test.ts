@@ -2,12 +2,12 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { EMPTY, textOf, utf8 } from "../../../protocol/base/bytes.ts";
-import type { ServiceFactory, ServiceState } from "../../../server/service/contract.ts";
+import type { ExecutionContext, ServiceFactory, ServiceState } from "../../../server/service/contract.ts";
 import { KvService, kvService } from "../../../server/service/kv-service.ts";
 import { ServiceSpace } from "../../../server/service/service-space.ts";
 import { ReplicatedState } from "../../../server/service/state.ts";
 import { LEVEL_12, LEVEL_13 } from "../../support/levels.ts";
-import { Bench, request } from "./fixtures.ts";
+import { Bench, get, request } from "./fixtures.ts";
 
 const storeAt = (level: number) => new Map<string, Uint8Array>([["mlevel", Uint8Array.of(0, 0, 0, level)]]);
 
@@ -62,9 +62,50 @@ test("a service cannot tell by a value whether the replica had it in memory", ()
   expect(shapes).toEqual(Array(3).fill([JSON.stringify(value), value]));
 });
 
-test("a service around the store gets the same class of value from the disk and from memory", () => {
-  const values = readEveryWay((state) => new KvService(state));
-  expect(values.map(({ constructor: made }) => made)).toEqual(Array(3).fill(Uint8Array));
+/** All that a service could compute from bytes. */
+const shapeOf = (bytes: Uint8Array) => [bytes.constructor, bytes.byteOffset, new Uint8Array(bytes.buffer).join()];
+
+test("a service around the store cannot tell either", () => {
+  const shapes = readEveryWay((state) => new KvService(state)).map(shapeOf);
+  expect(shapes).toEqual(Array(3).fill(shapeOf(new Uint8Array(utf8("a value of some length")))));
+});
+
+test.for([0, LEVEL_13])("at level %i, a subclass of the store cannot tell where its bytes come from", (level) => {
+  const seen = { result: new Set<string>(), version: new Set<string>(), change: new Set<string>() };
+  const see = (source: keyof typeof seen, bytes?: Uint8Array | null) => bytes && seen[source].add(`${shapeOf(bytes)}`);
+  class Reading extends KvService {
+    override execute(command: Uint8Array, context: ExecutionContext): Uint8Array {
+      const result = super.execute(command, context);
+      for (const bytes of [this.query(get("key")), super.execute(get("key"), context)]) see("result", bytes);
+      for (const [, version] of this.newestVersions()) see("version", version.value());
+      return result;
+    }
+  }
+  const service: ServiceFactory = (state, inForce) => {
+    const store = new Reading(state, inForce);
+    store.listen({ wants: () => true, changed: ({ version }) => void see("change", version?.value()) });
+    return store;
+  };
+  const store = level === 0 ? new Map<string, Uint8Array>() : storeAt(level);
+  const bench = new Bench({ store, service, newestBytesMax: 0 });
+  bench.one(request());
+  bench.write();
+  for (const [name, value] of store) store.set(name, Buffer.from(value));
+  bench.restart();
+  for (const sequence of [2, 3]) bench.one(request({ sequence, commands: [get("key")] }));
+  expect(Object.values(seen).map(({ size }) => size)).toEqual([1, 1, 1]);
+});
+
+test("the store by itself reads its values without a copy", () => {
+  const states: ServiceState[] = [];
+  const service: ServiceFactory = (state, level) => {
+    states.push(state);
+    return kvService(state, level);
+  };
+  const bench = new Bench({ service });
+  bench.one(request());
+  const [first, second] = [1, 2].map(() => states[0]?.get("key")?.buffer);
+  expect(first !== undefined && first === second).toBe(true);
 });
 
 test("latin1 keys are loaded first, and each kind in order", () => {
