@@ -22,7 +22,10 @@ export interface Directory {
   open(place: "journal" | "state" | "staging"): Promise<ByteStore>;
   /** The store may be open. `to` must not exist. */
   move(from: StoreDirectory, to: StoreDirectory): Promise<void>;
-  /** The store may be open. Returns its new path in the directory, or null if it does not exist. */
+  /**
+   * The store may be open. Returns its new path in the directory, or null if it does not exist.
+   * @throws QuorateError STORAGE_LOCKED if another server has opened or replaced a journal that `open` found damaged
+   */
   setAside(place: "journal" | "state"): Promise<string | null>;
   /** Reads the note about a diverged history (kept-history.ts). */
   keptHistory(): Promise<KeptHistory | null>;

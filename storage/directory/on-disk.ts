@@ -9,12 +9,12 @@ import { dirname, join } from "node:path";
 import { mountInTheWay } from "../../platform/mount-points.ts";
 import { syncPath, writeSynced } from "../../platform/sync.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { hasCode, QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { DiskObserver } from "../base/byte-store.ts";
-import { type ByteStore, damaged, type StoreName } from "../base/byte-store.ts";
+import { type ByteStore, damaged } from "../base/byte-store.ts";
 import type { OpenStorage } from "../base/contract.ts";
-import { exists, isMissing, nullOn, sizeBytes, textOf } from "../base/files.ts";
+import { exists, inodeOf, isMissing, nullOn, sizeBytes, textOf } from "../base/files.ts";
 import {
   KEPT_HISTORY_NOTE,
   type KeptHistory,
@@ -24,7 +24,7 @@ import {
 } from "../base/kept-history.ts";
 import { damageIn } from "../leveldb/damaged-files.ts";
 import { lockedError, systemError } from "../leveldb/errors.ts";
-import { isLockedElsewhere, lockHere } from "../leveldb/lock-probe.ts";
+import { lockClosed, lockHere } from "../leveldb/lock-probe.ts";
 import { misplacedVersions, noteOrder } from "../leveldb/older-versions.ts";
 import { QuietStore } from "../leveldb/quiet-store.ts";
 import { FILE_BYTES, SplitStore } from "../leveldb/split-store.ts";
@@ -89,6 +89,8 @@ class DataDirectory implements Directory {
   readonly #memtableBytes: number;
   readonly #observer: DiskObserver | undefined;
   readonly #scale: number;
+  /** The journal that could not be opened because it is damaged. Unlike an open one, nothing locks it. */
+  #unopened: { readonly inode: number | null } | null = null;
 
   constructor(
     path: string,
@@ -133,12 +135,13 @@ class DataDirectory implements Directory {
   async open(place: "journal" | "state" | "staging"): Promise<ByteStore> {
     await this.#try("written", () => this.#make());
     if (place !== "journal") return this.#open(place);
-    const release = await this.#try("read", async () => lockHere(this.#path));
-    if (!release) throw lockedError(place, join(this.#path, place));
+    const inode = await this.#journalInode();
+    const release = await this.#lockHere();
     try {
       return await this.#open(place, release);
     } catch (error) {
       release();
+      if (hasCode(error, "STORAGE_DAMAGED")) this.#unopened = { inode };
       throw error;
     }
   }
@@ -146,7 +149,6 @@ class DataDirectory implements Directory {
   async #open(place: "journal" | "state" | "staging", onClosed?: () => void): Promise<ByteStore> {
     const path = join(this.#path, place);
     const damage = await this.#try("read", () => damageIn(path, { needsLastWrites: place === "journal" }));
-    if (damage) await this.#refuseLocked(place);
     if (damage) throw damaged(place, damage);
     // See older-versions.ts. The journal needs no check: it is read in ranges, which always give the newest version.
     const misplaced = place === "journal" ? null : await this.#try("read", () => misplacedVersions(path));
@@ -166,11 +168,18 @@ class DataDirectory implements Directory {
     }
   }
 
-  /** A repair renames the store, so no other server may have it open. The journal's lock covers all stores. */
-  async #refuseLocked(place: StoreName): Promise<void> {
-    // If the lock cannot be tested, as without links, the repair goes ahead.
-    const locked = place === "journal" && (await isLockedElsewhere(this.#path, place).catch(() => false));
-    if (locked) throw lockedError(place, join(this.#path, place));
+  async #lockHere(): Promise<() => void> {
+    const release = await this.#try("read", async () => lockHere(this.#path));
+    if (!release) throw this.#locked();
+    return release;
+  }
+
+  #locked(): QuorateError {
+    return lockedError("journal", join(this.#path, "journal"));
+  }
+
+  #journalInode(): Promise<number | null> {
+    return this.#try("read", () => inodeOf(join(this.#path, "journal")));
   }
 
   /** A path that mkdir reports as missing is unreadable, not damaged: it may link to an unmounted disk. */
@@ -182,7 +191,27 @@ class DataDirectory implements Directory {
     }
   }
 
+  /** No other server may have the store open. The journal's lock covers all stores. */
   async setAside(place: "journal" | "state"): Promise<string | null> {
+    const unopened = this.#unopened;
+    this.#unopened = null;
+    if (!unopened) return this.#moveAside(place);
+    const releaseHere = await this.#lockHere();
+    // If the lock cannot be tested, as without links, the repair goes ahead.
+    const release = await lockClosed(this.#path, "journal").catch(() => undefined);
+    try {
+      // A server that started at the same time may have replaced the damaged journal already.
+      if (release === null || (await this.#journalInode()) !== unopened.inode) throw this.#locked();
+      // Windows moves no directory with an open file: neither this one now, nor another server's later.
+      if (process.platform === "win32") await release?.();
+      return await this.#moveAside(place);
+    } finally {
+      await release?.().catch(() => undefined);
+      releaseHere();
+    }
+  }
+
+  async #moveAside(place: "journal" | "state"): Promise<string | null> {
     if (!(await this.exists(place))) return null;
     const aside = join(this.#path, ASIDE);
     const name = await this.#try("written", async () => {

@@ -1,4 +1,4 @@
-/** Checks whether a server has a store open, without opening or changing the store. */
+/** Tests or takes a store's lock, without opening the store or changing its data. */
 
 import { existsSync, linkSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -12,27 +12,38 @@ export async function isLocked(dataDir: string, store: string): Promise<boolean>
   return (existsSync(dataDir) && lockedHere.has(realpathSync(dataDir))) || isLockedElsewhere(dataDir, store);
 }
 
-/** Only for a store that this process does not have open, because the probe would drop its lock. */
-export async function isLockedElsewhere(dataDir: string, store: string): Promise<boolean> {
-  const lock = join(dataDir, store, "LOCK");
-  if (!existsSync(lock)) return false;
+async function isLockedElsewhere(dataDir: string, store: string): Promise<boolean> {
+  if (!existsSync(join(dataDir, store, "LOCK"))) return false;
+  const release = await lockClosed(dataDir, store);
+  await release?.();
+  return release === null;
+}
+
+/**
+ * Takes a store's lock without opening the store. Returns the function that releases it, or null if another process
+ * has it. Only for a store that this process does not have open, because the probe would drop its lock.
+ */
+export async function lockClosed(dataDir: string, store: string): Promise<(() => Promise<void>) | null> {
   // Not `mkdtempDisposableSync`: `startTestCluster` also runs under Bun, which may lack it.
   const probe = mkdtempSync(join(dataDir, ".lock-probe-"));
-  try {
-    linkTo(resolve(lock), join(probe, "LOCK"));
-    const level = new Level(probe);
+  let level: Level | undefined;
+  const release = async (): Promise<void> => {
     try {
-      await level.open();
-      return false;
-    } catch (error) {
-      const cause = (error as Error).cause ?? error;
-      if ((cause as { code?: unknown }).code === "LEVEL_LOCKED") return true;
-      throw error;
+      await level?.close();
     } finally {
-      await level.close();
+      rmSync(probe, { recursive: true, force: true });
     }
-  } finally {
-    rmSync(probe, { recursive: true, force: true });
+  };
+  try {
+    linkTo(resolve(dataDir, store, "LOCK"), join(probe, "LOCK"));
+    level = new Level(probe);
+    await level.open();
+    return release;
+  } catch (error) {
+    await release();
+    const cause = (error as Error).cause ?? error;
+    if ((cause as { code?: unknown }).code === "LEVEL_LOCKED") return null;
+    throw error;
   }
 }
 
