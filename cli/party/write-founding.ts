@@ -22,7 +22,7 @@ import {
   charterText,
 } from "../../protocol/governance/charter.ts";
 import { ADDRESSES_SUFFIX } from "../../protocol/membership/address-list.ts";
-import { clusterFileText } from "../../protocol/membership/cluster.ts";
+import { type ClusterFile, clusterFileText } from "../../protocol/membership/cluster.ts";
 import { VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { FOUNDING_MARKER, parseNodeFile, prepareDataDirectory } from "../../server/config.ts";
@@ -62,7 +62,7 @@ export async function writeFounding({ directory, charter, replica, snapshot, mir
     [CLUSTER_FILE]: clusterFileText(file),
   };
   const data = resolve(directory, parseNodeFile(texts[NODE_FILE], at(NODE_FILE)).dataDir);
-  const written = writtenOver({ directory, data, replica }, charter, clusterId);
+  const written = writtenOver({ directory, data, replica }, charter, file);
   if (written !== "unchanged") {
     mkdirSync(data, { recursive: true, mode: 0o700 });
     await inScratchFolder(data, async (staging) => {
@@ -102,9 +102,10 @@ async function moveFiles(
 function writtenOver(
   own: { directory: string; data: string; replica: ReplicaId },
   charter: Charter,
-  clusterId: string,
+  { clusterId, members }: ClusterFile,
 ): Written {
   const { directory, data, replica } = own;
+  const signKey = members.find(({ id }) => id === replica)?.signKey ?? "";
   const charterWas = textIn(join(directory, CHARTER_FILE));
   const clusterWas = textIn(join(directory, CLUSTER_FILE));
   const earlier = charterIn(charterWas ?? "");
@@ -121,6 +122,11 @@ function writtenOver(
   }
   if (isUnused && charterWas === null && clusterWas === null) return "founded";
   if (isUnused && inData.includes(FOUNDING_MARKER)) return "replaced";
+  // A founding in this directory would have written the replica's key into both files.
+  if (isUnused && ![charterWas, clusterWas].some((text) => text?.includes(signKey))) {
+    const why = `${join(directory, clusterWas === null ? CHARTER_FILE : CLUSTER_FILE)} belongs to another cluster, and would be overwritten`;
+    throw new QuorateError("DIRECTORY_EXISTS", `${why}; move that cluster's files out of ${directory}`, { directory });
+  }
   const why = `the replica in ${directory} has started, and these files and options would produce a different ${CLUSTER_FILE}`;
   const todo =
     `if the others already run that cluster, stop your replica, copy their ${CLUSTER_FILE} and ${CHARTER_FILE} into ${directory}, ` +

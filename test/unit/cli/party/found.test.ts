@@ -182,6 +182,14 @@ describe("running kv party found again", () => {
     await expectRefused(/has started/, undefined, "--threshold", "2");
   });
 
+  test.each(["cluster.json", "charter.json"])("names another cluster's %s, and does not overwrite it", async (name) => {
+    await parties.found("dave", [parties.file("bob")], "--faults", "0");
+    copyFileSync(parties.of("dave", name), parties.of("alice", name));
+    await expectRefused(new RegExp(`${name} belongs to another cluster.*; move that cluster's files out of`));
+    rmSync(parties.of("alice", name));
+    expect((await parties.foundWith("alice")).out).toMatch(/^founded a cluster/);
+  });
+
   test.each(["charter.json", "cluster.json"])(
     "restores a lost %s without recreating the data directory",
     async (lost) => {
