@@ -116,7 +116,7 @@ describe("conditional writes", () => {
     expect(kv.put("a", "2", 0)).toEqual({ type: "conflict", modRevision: 1 });
     expect(kv.put("a", "2", 2)).toEqual({ type: "conflict", modRevision: 1 });
     expect(kv.put("a", "2", 1)).toEqual(written(1, 2, 2));
-    expect(kv.get("a")).toMatchObject({ value: Buffer.from("2") });
+    expect(kv.get("a")).toMatchObject({ value: new TextEncoder().encode("2") });
   });
 
   test("compare-and-swap succeeds only if the expected revision matches, where 0 means absent", () => {
@@ -180,10 +180,10 @@ describe("a range read", () => {
   test("returns values, key revisions and the store revision, and omits values with keysOnly", () => {
     const kv = filled();
     kv.put("a", "new");
-    const revisions = { key: Buffer.from("a"), createRevision: 3, modRevision: 6, version: 2 };
+    const revisions = { key: new TextEncoder().encode("a"), createRevision: 3, modRevision: 6, version: 2 };
     expect(kv.page({ limit: 1 })).toMatchObject({
       revision: 6,
-      entries: [{ ...revisions, value: Buffer.from("new") }],
+      entries: [{ ...revisions, value: new TextEncoder().encode("new") }],
     });
     expect(kv.page({ limit: 1, keysOnly: true })).toMatchObject({ entries: [{ ...revisions, value: null }] });
   });
@@ -262,7 +262,7 @@ describe("command validation in the key-value service", () => {
   test("lets a noop request a zero-filled reply up to the maximum request size", () => {
     const kv = new Kv();
     const noop = (replyBytes: number): Result => kv.run({ type: "noop", payload: utf8("payload"), replyBytes });
-    expect(noop(3)).toEqual({ type: "noop", payload: Buffer.from([0, 0, 0]) });
+    expect(noop(3)).toEqual({ type: "noop", payload: new Uint8Array(3) });
     expect(code(noop(REQUEST_BYTES_MAX))).toBe("noop");
     expect(code(noop(REQUEST_BYTES_MAX + 1))).toBe("INVALID_ARGUMENT");
   });
