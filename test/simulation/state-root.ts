@@ -62,7 +62,12 @@ export class RootedService implements Service {
       },
     });
     const rooted: ServiceState = {
-      adopt: (counter) => state.adopt?.(counter),
+      // Like the plain store, this service gets no copies, so that the simulator notices bytes that are reused too
+      // early.
+      adopt: (counter) => state.adopt?.(counter, this),
+      get isStoreAlone() {
+        return state.isStoreAlone;
+      },
       ...watched(state, SERVICE_SPACE),
       named: state.named && watched(state.named, ""),
     };
