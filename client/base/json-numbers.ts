@@ -79,8 +79,9 @@ export function withStoredDigits(value: unknown, stored: string): unknown {
     0,
   );
   const restored = restore(value, 0);
-  for (const { sources, used } of numbers.values()) {
-    const isUnclear = used > 0 && used !== sources.length && new Set(sources).size > 1;
+  for (const [key, { sources, used }] of numbers) {
+    const hasTwin = used > sources.length && numbers.has(key.replace(" ", " ~"));
+    const isUnclear = hasTwin || (used > 0 && used !== sources.length && new Set(sources).size > 1);
     if (isUnclear && sources.some((source) => /[\d.]{17}|[eE][+-]?\d{3}/.test(source)))
       throw new Error("the rewrite changes a list whose numbers JavaScript cannot tell apart; update it as text");
   }

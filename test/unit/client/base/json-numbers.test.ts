@@ -83,6 +83,11 @@ test.each<[string, z.ZodRawShape, object]>([
   }
 });
 
+test("a schema that renames its fields gets each integer in the form that it wants", () => {
+  const schema = z.object({ a: z.number().catch(0), b: z.coerce.bigint() }).transform(({ a, b }) => ({ ns: a, id: b }));
+  expect(read(`{"a":${NS},"b":${ID}}`, json(schema))).toEqual({ ns: NS, id: ID });
+});
+
 test("a converted number is read beside a field that differs in each validation", () => {
   let calls = 0;
   const schema = z.object({ ns: z.number().transform(Math.sign).catch(0), at: z.number().default(() => calls++) });
@@ -154,5 +159,7 @@ test("a rewrite keeps an integer that its schema rounds, or that the program's o
 test("a rewrite is refused if it is unclear which of two close numbers it keeps", () => {
   const dropFirst = (all: number[]) => all.slice(1);
   expect(() => rewritten("[0.10000000000000000001,0.10000000000000000002]", dropFirst)).toThrow("cannot tell apart");
-  expect(rewritten("[1799458800123456789,1799458800123456800]", dropFirst)).toBe("[1799458800123456800]");
+  const close = "[1799458800123456789,1799458800123456800]";
+  expect(rewritten(close, dropFirst)).toBe("[1799458800123456800]");
+  expect(() => rewritten(close, (same) => same, json(z.array(z.coerce.number())))).toThrow("cannot tell apart");
 });
