@@ -23,9 +23,10 @@ const LEAD_US_MAX = 16 * ORIGIN_REVISION_OFFSET;
 const US_PER_REVISION = 8;
 
 /**
- * A later restore begins above every revision of an earlier one, because the start rises faster than a cluster writes.
- * It is the founding time in microseconds. If the snapshot's revision is near that time or ahead of it, the start is
- * higher, and rises more slowly until the time has caught up. Adding the whole time would soon exhaust the revisions.
+ * A second restore of a snapshot begins above every revision of the first, because the start rises faster than a
+ * cluster writes. It is the founding time in microseconds. If the snapshot's revision is near that time or ahead of it,
+ * the start is higher, and rises more slowly until the time has caught up. Adding the whole time would soon exhaust the
+ * revisions.
  */
 export function revisionOffsetAt(foundedMs: number, snapshotRevision: number): number {
   const behindUs = foundedMs * 1_000 - snapshotRevision;
