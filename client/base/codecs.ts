@@ -7,7 +7,7 @@ import { findDropped, findLoss } from "./json-loss.ts";
 import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
 import { FLAG, kind, orNone } from "./kinds.ts";
 import { sameValue } from "./same-value.ts";
-import { validateJson } from "./schema-integers.ts";
+import { type StandardResult, validateJson } from "./schema-integers.ts";
 
 const JSON_CALL = new Signature("json", {
   schema: orNone(kind("a schema, such as one of zod,", (value) => "~standard" in Object(value))),
@@ -37,10 +37,6 @@ export interface StandardSchema<T> {
     readonly validate: (value: unknown) => StandardResult<T> | Promise<StandardResult<T>>;
   };
 }
-
-type StandardResult<T> =
-  | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly { readonly message: string; readonly path?: unknown }[] };
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
@@ -105,25 +101,18 @@ export function json<T>(
 ): Codec<T> {
   // biome-ignore lint/complexity/noArguments: the entrance also refuses an argument that has no parameter.
   [schema, options] = JSON_CALL.admit<[typeof schema, typeof options]>(arguments);
-  const checked = (value: unknown, code: "INVALID_ARGUMENT" | "DECODE_FAILED"): T => {
-    if (!schema) return value as T;
-    const result = schema["~standard"].validate(value);
-    if ("then" in result) {
-      // Zod also returns a promise if a transform throws.
-      result.then(undefined, () => {});
-      throw invalidArgument("the schema is asynchronous; use a synchronous one");
-    }
-    if (result.issues) {
-      const { message = "invalid", path } = result.issues[0] ?? {};
-      throw new QuorateError(code, `${placeOf(path)} does not match the schema: ${message}`);
-    }
-    return result.value;
+  const validate = (value: unknown): StandardResult<T> => {
+    const result = schema ? schema["~standard"].validate(value) : { value: value as T };
+    if (!("then" in result)) return result;
+    // Zod also returns a promise if a transform throws.
+    result.then(undefined, () => {});
+    throw invalidArgument("the schema is asynchronous; use a synchronous one");
   };
   const isStrict = options?.checkRoundTrip !== false;
   const read = (text: string): T =>
-    schema ? validateJson(text, parsed, (value) => checked(value, "DECODE_FAILED")) : (parsed(text) as T);
+    schema ? accepted(validateJson(text, parsed, validate), "DECODE_FAILED") : (parsed(text) as T);
   const encode = (value: T, stored?: string): Uint8Array => {
-    const kept = checked(value, "INVALID_ARGUMENT");
+    const kept = accepted(validate(value), "INVALID_ARGUMENT");
     const text = jsonOf(kept, stored);
     if (schema && isStrict) {
       const back = readBack(() => read(text));
@@ -167,6 +156,12 @@ const rewriting = new WeakMap<object, () => Codec<unknown>>();
  */
 export function forRewriting<T>(codec: Codec<T>): Codec<T> {
   return (rewriting.get(codec)?.() as Codec<T> | undefined) ?? codec;
+}
+
+function accepted<T>(result: StandardResult<T>, code: "INVALID_ARGUMENT" | "DECODE_FAILED"): T {
+  if (!result.issues) return result.value;
+  const { message = "invalid", path } = result.issues[0] ?? {};
+  throw new QuorateError(code, `${placeOf(path)} does not match the schema: ${message}`);
 }
 
 function parsed(...given: Parameters<typeof parseJson>): unknown {

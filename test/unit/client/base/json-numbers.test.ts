@@ -59,13 +59,14 @@ test.each<[string, z.ZodType, unknown]>([
       .transform((id) => id % 1000n),
     -800n,
   ],
-  ["any value", z.unknown(), -1799458800123456800n],
+  ["any value", z.unknown(), -1799458800123456800],
   ["a number that is converted", z.number().transform(Math.sign).catch(0), -1],
 ])("a schema for %s gets a large integer in the form that it wants", (_, schema, expected) => {
   expect(read("-1799458800123456800", json(schema))).toBe(expected);
 });
 
 const [NS, ID] = [1799458800123456800, 1799458800123457000n];
+const hexOf = (id: bigint): string => id.toString(16);
 
 test.each<[string, z.ZodRawShape, object]>([
   ["a number beside a bigint", { ns: z.number(), id: z.coerce.bigint() }, { id: ID }],
@@ -73,7 +74,7 @@ test.each<[string, z.ZodRawShape, object]>([
   ["a fallback beside a strict bigint", { id: z.bigint() }, { id: ID }],
   ["a fallback beside a list of bigints", { ids: z.array(z.bigint()) }, { ids: [ID, 2n ** 53n + 1n] }],
   ["a fallback whose digits are also in a text", { name: z.string() }, { name: `job/${NS}` }],
-  ["a fallback whose digits are also in another field", { copy: z.unknown() }, { copy: BigInt(`${NS}`) }],
+  ["a fallback whose digits are also in another field", { copy: z.coerce.bigint() }, { copy: BigInt(`${NS}`) }],
 ])("each field gets its own form of a large integer: %s", (_, shape, others) => {
   const schema = z.object({ ns: z.number().catch(0), count: z.number(), ...shape });
   const textOf = (count: number): string => utf8.decode(json().encode({ ns: NS, count, ...others }));
@@ -92,6 +93,29 @@ test("a converted number is read beside a field that differs in each validation"
   let calls = 0;
   const schema = z.object({ ns: z.number().transform(Math.sign).catch(0), at: z.number().default(() => calls++) });
   expect(read(`{"ns":${NS}}`, json(schema)).ns).toBe(1);
+});
+
+test("a strict bigint is read beside a number under one fallback", () => {
+  const schema = z.object({ ns: z.number(), id: z.bigint(), hex: z.coerce.bigint().transform(hexOf) });
+  const text = `{"hex":${NS},"ns":${NS},"id":${ID}}`;
+  expect(read(text, json(schema.catch({} as never)))).toEqual({ ns: NS, id: ID, hex: hexOf(BigInt(`${NS}`)) });
+});
+
+test("an integer that fails a check is not rounded so that it passes", () => {
+  const aligned = z.coerce.bigint().multipleOf(256n);
+  expect(() => read(`${NS}`, json(aligned))).toThrow("would round it");
+  expect(read(`${NS}`, json(aligned.catch(0n)))).toBe(0n);
+});
+
+test("thousands of integers take few validations, unless they are converted under a fallback", () => {
+  const text = `[${Array(2_000).fill(`{"ns":${NS},"id":${ID},"dropped":${ID}}`)}]`;
+  const record = z.object({ ns: z.number().transform(Math.sign), id: z.coerce.bigint().transform(hexOf) });
+  let validations = 0;
+  const counted = z.preprocess((value) => ++validations && value, record.array());
+  expect(read(text, json(counted))).toEqual(Array(2_000).fill({ ns: 1, id: hexOf(ID) }));
+  expect(validations).toBeLessThan(8);
+  const fewer = `[${Array(100).fill(`{"ns":${NS},"id":${ID}}`)}]`;
+  expect(() => read(fewer, json(record.array().catch([])))).toThrow("too many integers");
 });
 
 test("a fallback does not replace an integer that a number cannot hold", () => {

@@ -5,6 +5,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { forRewriting, json, utf8 } from "../../../../client/base/codecs.ts";
+import { searched } from "../../../support/soak.ts";
 
 interface Kind {
   readonly schema: z.ZodType | null;
@@ -97,6 +98,55 @@ test("no field gets a wrong number, and a rewrite changes no other digits", asyn
       expect(fields.some(({ name, isList }) => name === "dropped" || (name === "coerceNumber" && isList))).toBe(true);
   });
   await fc.assert(property, { numRuns: 500 });
+});
+
+/** Ways to hold the same fields: the schema, the text, and the fields of its result. */
+const LAYOUTS = {
+  tuple: (schemas, texts) => [z.tuple(schemas as never), `[${texts}]`, (all) => all],
+  oneName: (schemas, texts) => [
+    z.tuple(schemas.map((v) => z.object({ v })) as never),
+    `[${texts.map((text) => `{"v":${text}}`)}]`,
+    (all) => all.map((one) => (one as { v: unknown }).v),
+  ],
+  renamed: (schemas, texts) => [
+    z.object({ ...schemas } as never).transform((fields) => [crypto.randomUUID(), Object.values(fields)]),
+    `{${texts.map((text, at) => `"${at}":${text}`)}}`,
+    (all) => all[1] as unknown[],
+  ],
+} satisfies Record<
+  string,
+  (schemas: z.ZodType[], texts: string[]) => [z.ZodType, string, (all: unknown[]) => unknown[]]
+>;
+const COVERS = {
+  none: (schema) => schema,
+  fallback: (schema) => schema.catch(null),
+  union: (schema) => z.union([z.string(), schema]),
+  lastResort: (schema) => z.union([schema, z.unknown().transform(() => null)]),
+} satisfies Record<string, (schema: z.ZodType) => z.ZodType>;
+
+test("many mixed fields are read correctly in a tuple, under one name, renamed, and under one fallback", async () => {
+  // A strict bigint rejects what JSON reads as a number, so a fallback above it may apply.
+  const kinds = (Object.values(KINDS) as Kind[]).filter(({ schema, needs }) => schema && needs !== "bigint");
+  const field = fc.tuple(fc.constantFrom(...kinds), fc.constantFrom(SAFE, ...FITTING, ...TOO_EXACT));
+  const fitting = field.filter(([{ needs }, digits]) => needs !== "number" || !TOO_EXACT.includes(digits));
+  const property = fc.property(
+    fc.array(fitting, { minLength: 1, maxLength: 12, size: "max" }),
+    fc.constantFrom(...Object.values(LAYOUTS)),
+    fc.constantFrom(...Object.values(COVERS)),
+    (fields, layout, cover) => {
+      const [schema, text, fieldsOf] = layout(
+        fields.map(([kind]) => kind.schema as z.ZodType),
+        fields.map(([, digits]) => digits),
+      );
+      const got = fieldsOf(json(cover(schema)).decode(utf8.encode(text)) as unknown[]);
+      for (const [at, [kind, digits]] of fields.entries()) {
+        if (kind !== KINDS.unknown) expect(got[at]).toBe(kind.right(digits));
+        else if (TOO_EXACT.includes(digits)) expect(got[at]).toBe(BigInt(digits));
+        else expect([BigInt(digits), Number(digits)]).toContain(got[at]);
+      }
+    },
+  );
+  await fc.assert(property, { numRuns: searched(20_000, 300) });
 });
 
 function unlessRefused<T>(run: () => T): T | null {
