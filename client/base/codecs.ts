@@ -7,7 +7,8 @@ import { findDropped, findLoss } from "./json-loss.ts";
 import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
 import { FLAG, kind, orNone } from "./kinds.ts";
 import { sameValue } from "./same-value.ts";
-import { type StandardResult, validateJson } from "./schema-integers.ts";
+import { validateJson } from "./schema-integers.ts";
+import type { StandardResult } from "./schema-trials.ts";
 
 const JSON_CALL = new Signature("json", {
   schema: orNone(kind("a schema, such as one of zod,", (value) => "~standard" in Object(value))),

@@ -18,6 +18,13 @@ export function isAmbiguous(digits: string): boolean {
   return digits === `${Number(digits)}`;
 }
 
+/** Whether a number holds this integer exactly, or prints it with the same significant digits. */
+export function fitsNumber(digits: string): boolean {
+  const number = Number(digits);
+  if (!Number.isFinite(number)) return false;
+  return `${BigInt(number)}` === digits || number.toExponential().replace(/\.|e.*/g, "") === digits.replace(/0+$/, "");
+}
+
 /** `convert` gets each integer beyond 2^53. By default, it becomes a bigint unless it is ambiguous. */
 export function parseJson(
   text: string,
@@ -50,10 +57,14 @@ export function withStoredDigits(value: unknown, stored: string): unknown {
   const places = new Map<string, number>();
   // By place and value, which has a tilde if it is that of a bigint.
   const numbers = new Map<string, { readonly sources: string[]; used: number }>();
+  // By place and value, those that are written as decimals but read as whole numbers.
+  const decimals = new Set<string>();
   const note = (field: unknown, place: number): void => {
     if (Json.isRawJSON(field)) {
       const key = `${place} ${typeof parseJson(field.rawJSON) === "bigint" ? "~" : ""}${Number(field.rawJSON)}`;
       numbers.getOrInsert(key, { sources: [], used: 0 }).sources.push(field.rawJSON);
+      if (/[.e]/i.test(field.rawJSON) && Number.isInteger(Number(field.rawJSON)))
+        decimals.add(`${place} ${BigInt(Number(field.rawJSON))}`);
     } else if (typeof field === "object" && field !== null) {
       for (const [name, inner] of Object.entries(field)) {
         const step = Array.isArray(field) ? `${place}` : `${place} ${name}`;
@@ -63,6 +74,8 @@ export function withStoredDigits(value: unknown, stored: string): unknown {
   };
   const restore = (field: unknown, place: number | undefined): unknown => {
     if (place === undefined) return field;
+    // A schema may have turned a decimal into a bigint.
+    if (typeof field === "bigint" && decimals.has(`${place} ${field}`)) return restore(Number(field), place);
     // Not left to `stringifyJson`, because a program's `BigInt.prototype.toJSON` would turn it into text.
     if (typeof field === "bigint") return numbers.has(`${place} ~${Number(field)}`) ? Json.rawJSON(`${field}`) : field;
     // A schema may have turned a bigint into a number.

@@ -28,6 +28,7 @@ function partsOf(a: object, b: object): (readonly [unknown, unknown])[] | null {
   const kind = Object.prototype.toString.call(a);
   if (kind !== Object.prototype.toString.call(b)) return null;
   if (kind === "[object Date]") return [[a.valueOf(), b.valueOf()]];
+  if (kind.startsWith("[object Temporal.")) return [[a.toString(), b.toString()]];
   if (kind === "[object Map]" || kind === "[object Set]")
     return [[[...(a as Iterable<unknown>)], [...(b as Iterable<unknown>)]]];
   const entries = Object.entries(a);

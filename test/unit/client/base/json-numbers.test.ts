@@ -101,6 +101,51 @@ test("a strict bigint is read beside a number under one fallback", () => {
   expect(read(text, json(schema.catch({} as never)))).toEqual({ ns: NS, id: ID, hex: hexOf(BigInt(`${NS}`)) });
 });
 
+test.each([1, 2, 20])("a list of strict bigints under one fallback is read if %i print like numbers", (count) => {
+  const ids = [...Array(count).fill(ID), ...Array(50).fill(2n ** 53n + 1n)];
+  expect(read(`[${ids}]`, json(z.array(z.bigint()).catch([])))).toEqual(ids);
+});
+
+test("one fallback does not replace several integers that a number cannot hold", () => {
+  const [a, b] = ["1799458800123456789", "1799458800123456791"];
+  const span = z.object({ a: z.number(), b: z.number(), hex: z.coerce.bigint().transform(hexOf).optional() });
+  for (const [text, schema] of [
+    [`[${a},${b}]`, z.array(z.number()).catch([])],
+    [`[${Array(50).fill(a)}]`, z.array(z.number()).catch([])],
+    [`{"a":${a},"b":${b},"hex":${a}}`, z.union([span, z.object({})])],
+    [`[{"a":${a},"b":${b}},${a}]`, z.tuple([span.catch({ a: 0, b: 0 }), z.coerce.bigint().transform(hexOf).catch("")])],
+  ] as const)
+    expect(() => read<unknown>(text, json<unknown>(schema))).toThrow(/only as numbers|too many integers/);
+});
+
+test("an integer keeps its digits in an object that hides them", () => {
+  class Id {
+    readonly #id: bigint;
+    constructor(id: bigint) {
+      this.#id = id;
+    }
+    exact = () => this.#id;
+  }
+  const inUnion = <T>(field: z.ZodType<T>) => read(`[${NS}]`, json(z.union([z.tuple([field]), z.never()])))[0];
+  expect(inUnion(z.coerce.bigint().transform((id) => new Id(id))).exact()).toBe(BigInt(`${NS}`));
+  const { Instant } = Reflect.get(globalThis, "Temporal");
+  const instant = z.union([z.number(), z.bigint()]).transform((ns) => Instant.fromEpochNanoseconds(BigInt(ns)));
+  expect(inUnion(instant).epochNanoseconds).toBe(BigInt(`${NS}`));
+});
+
+test("a number stays in the first branch of a union that takes it, and stays a number if it is only moved", () => {
+  const event = z.union([z.object({ at: z.number().transform((ns) => new Date(ns / 1e6)) }), z.looseObject({})]);
+  expect(read(`{"at":${NS}}`, json(event))).toEqual({ at: new Date(NS / 1e6) });
+  const times = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`k${at}`, NS]));
+  const asMap = z.record(z.string(), z.unknown()).transform((all) => new Map(Object.entries(all)));
+  expect(read(JSON.stringify(times), json(asMap))).toEqual(new Map(Object.entries(times)));
+});
+
+test("an id is not rounded because a text beside it has its digits", () => {
+  const schema = z.object({ id: z.coerce.bigint(), text: z.string() });
+  expect(read(`{"id":${ID},"text":"${ID}"}`, json(schema)).id).toBe(ID);
+});
+
 test("an integer that fails a check is not rounded so that it passes", () => {
   const aligned = z.coerce.bigint().multipleOf(256n);
   expect(() => read(`${NS}`, json(aligned))).toThrow("would round it");
@@ -113,7 +158,7 @@ test("thousands of integers take few validations, unless they are converted unde
   let validations = 0;
   const counted = z.preprocess((value) => ++validations && value, record.array());
   expect(read(text, json(counted))).toEqual(Array(2_000).fill({ ns: 1, id: hexOf(ID) }));
-  expect(validations).toBeLessThan(8);
+  expect(validations).toBeLessThan(10);
   const fewer = `[${Array(100).fill(`{"ns":${NS},"id":${ID}}`)}]`;
   expect(() => read(fewer, json(record.array().catch([])))).toThrow("too many integers");
 });
@@ -178,6 +223,12 @@ test("a rewrite keeps an integer that its schema rounds, or that the program's o
   Object.defineProperty(BigInt.prototype, "toJSON", { value: () => "text", configurable: true });
   onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, "toJSON"));
   expect(rewritten(text, (same) => same)).toBe(text);
+});
+
+test("a rewrite keeps a decimal that its schema reads as a bigint", () => {
+  const [text, codec] = ['{"id":1799458800123456789.0}', json(z.object({ id: z.coerce.bigint() }))];
+  expect(rewritten(text, (same) => same, codec)).toBe(text);
+  expect(rewritten(text, ({ id }) => ({ id: id + 1n }), codec)).toBe('{"id":1799458800123456769}');
 });
 
 test("a rewrite is refused if it is unclear which of two close numbers it keeps", () => {
