@@ -40,9 +40,15 @@ export class Places {
       });
     for (const type of ACTIONS) addEventListener(type, () => this.#steps.splice(0), { capture: true, passive: true });
     new MutationObserver(() => this.#advance()).observe(main, { subtree: true, childList: true, attributes: true });
-    addEventListener("pagehide", () => {
+    const save = (): void => {
       this.leave(location.hash);
       sessionStorage.setItem(STORAGE_KEY, JSON.stringify([...this.#byAddress].slice(-PLACES_MAX)));
+    };
+    // Firefox aborts requests before "pagehide", so an error may have replaced the page by then. Phones fire only that.
+    addEventListener("pagehide", save);
+    addEventListener("beforeunload", () => {
+      removeEventListener("pagehide", save);
+      save();
     });
   }
 

@@ -283,6 +283,10 @@ for (const { name, missing, start } of BROWSERS)
       );
     const [label, top] = await place();
     const isBack = () => eventually(async () => expect(await place()).toEqual([label, expect.closeTo(top, -1)]));
+    // As when the reload aborts a refresh, whose error replaces the page.
+    await browser.ask(
+      `onbeforeunload = () => document.querySelector("#governance-page .governance").replaceChildren()`,
+    );
     await browser.reload();
     await isBack();
     await browser.go("#verify");
