@@ -14,7 +14,7 @@ import { usagePage } from "../../../../server/governance/reads.ts";
 import type { Executor } from "../../../../server/service/executor.ts";
 import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
-import { SEARCH_MS_MAX, SEED, searched } from "../../../support/soak.ts";
+import { SEARCH_MS_MAX, SEED, searched, variants } from "../../../support/soak.ts";
 import { dump, GENESIS } from "../fixtures.ts";
 import { put, remove, set, txn } from "../store/fixture.ts";
 import {
@@ -127,11 +127,12 @@ function run(seed: number, seen: Set<string>): void {
   for (const [way, starts] of Object.entries(follower.starts)) if (starts > 0) seen.add(way);
 }
 
-test(
-  "a replica that restarts often agrees with one that does not, across the upgrades from level 8 to 10",
-  () => {
+// In parts, because checking every use of a cache makes a seed take about 15 s.
+test.each(variants([0], [25, 50, 75]))(
+  "a replica that restarts often agrees with one that does not, across the upgrades from level 8 to 10 (seeds from +%i)",
+  (first) => {
     const seen = new Set<string>();
-    for (let seed = SEED; seed < SEED + searched(100, 3); seed++) run(seed, seen);
+    for (let seed = first; seed < first + searched(25, 3); seed++) run(SEED + seed, seen);
     const atAll = ["HISTORY_FULL", "QUOTA_EXCEEDED", "NOT_PERMITTED", "removed changes"].flatMap((what) => [
       `${what} at level 8`,
       `${what} at level 9`,
