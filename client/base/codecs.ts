@@ -114,10 +114,11 @@ export function json<T>(
     schema ? accepted(validateJson(text, parsed, validate), "DECODE_FAILED") : (parsed(text) as T);
   const encode = (value: T, stored?: string): Uint8Array => {
     const kept = accepted(validate(value), "INVALID_ARGUMENT");
-    const text = jsonOf(kept, stored);
+    const restore = (given: unknown): unknown => (stored === undefined ? given : withStoredDigits(given, stored, read));
+    const text = jsonOf(kept, restore);
     if (schema && isStrict) {
       const back = readBack(() => read(text));
-      const again = jsonOf(back, stored);
+      const again = jsonOf(back, restore);
       // The second transform may also undo the first.
       if (!sameJson(again, text) && !sameJson(again, stringifyJson(value) ?? "null")) throw changesAgain("schema");
       const dropped = findDropped(value, kept);
@@ -173,11 +174,11 @@ function parsed(...given: Parameters<typeof parseJson>): unknown {
   }
 }
 
-function jsonOf(given: unknown, stored?: string): string {
+function jsonOf(given: unknown, restore: (value: unknown) => unknown): string {
   let value: unknown;
   let text: string | undefined;
   try {
-    value = stored === undefined ? given : withStoredDigits(given, stored);
+    value = restore(given);
     text = stringifyJson(value);
   } catch (cause) {
     throw new QuorateError("INVALID_ARGUMENT", `the value cannot be serialized as JSON: ${reasonOf(cause)}`, {}, cause);

@@ -1,9 +1,16 @@
 /** Reads and writes JSON without rounding its numbers. */
 
 import { isRecord } from "./kinds.ts";
+import { countLeaves } from "./value-parts.ts";
 
 interface RawJson {
   readonly rawJSON: string;
+}
+
+/** The stored texts of numbers that read the same, and how many of them a rewrite has used. */
+interface Sources {
+  readonly sources: string[];
+  used: number;
 }
 
 /** TypeScript does not declare the access to source text yet. */
@@ -48,15 +55,16 @@ export function stringifyJson(value: unknown): string | undefined {
 
 /**
  * A copy of `value` in which each unchanged number has the digits that it has in `stored`, such as 1.0 or 1e400. A
- * *place* is a path without its array indexes, so a number keeps its digits when its element moves.
+ * *place* is a path without its array indexes, so a number keeps its digits when its element moves. `decode` reads
+ * `stored` as the program has got it.
  * @throws Error if different stored numbers at one place read as the same, and it is unclear which of them remain
  */
-export function withStoredDigits(value: unknown, stored: string): unknown {
+export function withStoredDigits(value: unknown, stored: string, decode: (text: string) => unknown): unknown {
   if (JSON.stringify(JSON.parse(stored)) === stored) return value;
   // Places are numbered, because a whole path for each would cost quadratic time.
   const places = new Map<string, number>();
   // By place and value, which has a tilde if it is that of a bigint.
-  const numbers = new Map<string, { readonly sources: string[]; used: number }>();
+  const numbers = new Map<string, Sources>();
   // By place and value, those that are written as decimals but read as whole numbers.
   const decimals = new Set<string>();
   const note = (field: unknown, place: number): void => {
@@ -72,14 +80,21 @@ export function withStoredDigits(value: unknown, stored: string): unknown {
       }
     }
   };
+  let decoded: ReadonlyMap<unknown, number> | undefined;
+  const sourcesOf = (number: number, place: number): Sources | undefined => {
+    const [own, ofBigint] = [numbers.get(`${place} ${number}`), numbers.get(`${place} ~${number}`)];
+    if (own || !ofBigint) return own;
+    // A schema may have turned the bigint into this number. If not, the program has written a new integer.
+    decoded ??= countLeaves(decode(stored));
+    return decoded.has(number) ? ofBigint : undefined;
+  };
   const restore = (field: unknown, place: number | undefined): unknown => {
     if (place === undefined) return field;
     // A schema may have turned a decimal into a bigint.
     if (typeof field === "bigint" && decimals.has(`${place} ${field}`)) return restore(Number(field), place);
     // Not left to `stringifyJson`, because a program's `BigInt.prototype.toJSON` would turn it into text.
     if (typeof field === "bigint") return numbers.has(`${place} ~${Number(field)}`) ? Json.rawJSON(`${field}`) : field;
-    // A schema may have turned a bigint into a number.
-    const same = typeof field === "number" && (numbers.get(`${place} ${field}`) ?? numbers.get(`${place} ~${field}`));
+    const same = typeof field === "number" && sourcesOf(field, place);
     if (same) return Json.rawJSON(same.sources[same.used++ % same.sources.length] as string);
     if (Array.isArray(field)) return field.map((inner) => restore(inner, places.get(`${place}`)));
     if (!isRecord(field) || "toJSON" in (field as object) || Json.isRawJSON(field)) return field;

@@ -33,9 +33,12 @@ export function validateJson<T>(text: string, parse: typeof parseJson, validate:
     if (exact.rejected.has(at) && nearest.rejected.has(at) && fitsNumber(digits)) return "number";
     return junk.rejected.has(at) ? "bigint" : null;
   });
-  const guess = (digits: string, at: number): Form =>
-    fitsNumber(digits) && !probed.coerced.has(at) ? "number" : "bigint";
-  const forms = integers.map((digits, at) => known[at] ?? guess(digits, at));
+  const likely = known.map((form, at) => form ?? (probed.coerced.has(at) ? "bigint" : null));
+  const { forms: tried, kept } = trials.read(plain.forms.map((form, at) => likely[at] ?? form));
+  // The rest starts as a number where that fits, because fewer fields reject numbers than bigints.
+  const forms = tried.map((form, at) =>
+    likely[at] || kept.has(at) || !fitsNumber(integers[at] as string) ? form : "number",
+  );
   const first = [trials.read(forms), plain].find(isAccepted);
   if (first === undefined) return trials.validate(forms);
   const open = [...integers.keys()].filter((at) => known[at] !== first.forms[at]);
@@ -97,8 +100,8 @@ class Search<T> {
       this.#trials.differs(reading, this.#trials.read(best.forms.with(at, form)));
     const coerces = !tells(rounded, "nearest");
     const mayBeNumber = !coerces && fitsNumber(digits);
-    // A field that can use both forms gets the number, as it does from JSON.parse.
-    if (mayBeNumber && tells(rounded, "otherNumber")) this.#best = rounded;
+    // A field that can use both forms gets the one that it would get without a schema.
+    if (mayBeNumber && isAmbiguous(digits) && tells(rounded, "otherNumber")) this.#best = rounded;
     else if (isAccepted(exact) && (coerces || tells(exact, "otherBigint"))) this.#best = exact;
     else if (mayBeNumber) this.#best = rounded;
     else {

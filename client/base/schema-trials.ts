@@ -2,6 +2,7 @@
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { fitsNumber, type parseJson } from "./json-numbers.ts";
 import { sameValue } from "./same-value.ts";
+import { countLeaves, partsOf } from "./value-parts.ts";
 
 export type StandardResult<T> =
   | { readonly value: T; readonly issues?: undefined }
@@ -36,7 +37,7 @@ export interface Reading<T> {
   readonly forms: readonly Form[];
   /** Null if the schema threw. */
   readonly result: StandardResult<T> | null;
-  /** The result shows their digits as often as the text does. */
+  /** The result shows their digits in their place, or as often as the text does. */
   readonly kept: ReadonlySet<number>;
   /** An issue names their field. */
   readonly rejected: ReadonlySet<number>;
@@ -92,12 +93,20 @@ export class Trials<T> {
       const at: unknown = Array.isArray(path) ? path.reduce(fieldOf, this.indexed) : this.indexed;
       if (typeof at === "bigint") sets.rejected.add(Number(at));
     }
-    if (!result.issues) {
+    if (!result.issues) this.#findInPlace(result.value, this.indexed, sets.kept);
+    if (!result.issues && sets.kept.size < forms.length) {
       this.#stored ??= this.#countStored();
       for (const [at, count] of countIn(result.value, this.integers).entries())
         if (count >= (this.#stored[at] as number)) sets.kept.add(at);
     }
     return { forms, result, ...sets };
+  }
+
+  #findInPlace(result: unknown, indexed: unknown, kept: Set<number>): void {
+    if (typeof indexed === "object")
+      for (const [name, field] of Object.entries(indexed ?? {})) this.#findInPlace(fieldOf(result, name), field, kept);
+    if (typeof indexed !== "bigint" || typeof result === "object") return;
+    if (countIn(result, [this.integers[Number(indexed)] as string])[0]) kept.add(Number(indexed));
   }
 
   /** A number in a result may also come from a nearby integer that the schema has rounded. */
@@ -120,20 +129,9 @@ function fieldOf(value: unknown, step: unknown): unknown {
   return Reflect.get(Object(value), Object(step).key ?? step);
 }
 
-function partsOf(value: unknown): Record<string, unknown> {
-  return value instanceof Map || value instanceof Set ? { ...Object([...value]) } : Object(value);
-}
-
-/** How often each integer occurs anywhere in `value`: as a bigint, as text, or as a number that fits it. */
+/** How often each integer occurs in `value`: as a bigint, as text, or as a number that fits it. */
 function countIn(value: unknown, integers: readonly string[]): number[] {
-  const counts = new Map<unknown, number>();
-  const objects = new Set<unknown>([[value]]);
-  for (const object of objects)
-    for (const part of Object.values(partsOf(object))) {
-      const leaf = typeof part === "bigint" ? `${part}` : part;
-      if (typeof leaf === "object") objects.add(leaf);
-      else counts.set(leaf, (counts.get(leaf) ?? 0) + 1);
-    }
+  const counts = countLeaves(value);
   const countOf = (leaf: unknown): number => counts.get(leaf) ?? 0;
   return integers.map((digits) => countOf(digits) + (fitsNumber(digits) ? countOf(Number(digits)) : 0));
 }

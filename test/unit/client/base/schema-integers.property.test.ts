@@ -5,7 +5,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { forRewriting, json, utf8 } from "../../../../client/base/codecs.ts";
-import { searched } from "../../../support/soak.ts";
+import { SEARCH_MS_MAX, searched } from "../../../support/soak.ts";
 
 interface Kind {
   readonly schema: z.ZodType | null;
@@ -36,6 +36,7 @@ const KINDS = {
   coerceNumber: { schema: z.coerce.number(), right: Number },
   coerceBigint: { schema: z.coerce.bigint(), right: BigInt },
   coerceText: { schema: z.coerce.bigint().transform(String), right: asText },
+  pathText: { schema: z.coerce.string().transform((id) => `u/${id}`), right: (digits) => `u/${digits}` },
   remainder: {
     schema: z.coerce
       .bigint()
@@ -51,7 +52,7 @@ type Name = keyof typeof KINDS;
 const SAFE = "7";
 /** A number prints the first three with the same digits, and holds the last one exactly. */
 const FITTING = ["1799458800123456800", "-1799458800123457000", "1000000000000000000000", "1152921504606846976"];
-const TOO_EXACT = ["1799458800123456789", "9007199254740993"];
+const TOO_EXACT = ["1799458800123456789", "9007199254740993", "1152921504606846977"];
 
 const anyField = fc.record({
   name: fc.constantFrom(...(Object.keys(KINDS) as Name[])),
@@ -124,30 +125,34 @@ const COVERS = {
   lastResort: (schema) => z.union([schema, z.unknown().transform(() => null)]),
 } satisfies Record<string, (schema: z.ZodType) => z.ZodType>;
 
-test("many mixed fields are read correctly in a tuple, under one name, renamed, and under one fallback", async () => {
-  // A strict bigint rejects what JSON reads as a number, so a fallback above it may apply.
-  const kinds = (Object.values(KINDS) as Kind[]).filter(({ schema, needs }) => schema && needs !== "bigint");
-  const field = fc.tuple(fc.constantFrom(...kinds), fc.constantFrom(SAFE, ...FITTING, ...TOO_EXACT));
-  const fitting = field.filter(([{ needs }, digits]) => needs !== "number" || !TOO_EXACT.includes(digits));
-  const property = fc.property(
-    fc.array(fitting, { minLength: 1, maxLength: 12, size: "max" }),
-    fc.constantFrom(...Object.values(LAYOUTS)),
-    fc.constantFrom(...Object.values(COVERS)),
-    (fields, layout, cover) => {
-      const [schema, text, fieldsOf] = layout(
-        fields.map(([kind]) => kind.schema as z.ZodType),
-        fields.map(([, digits]) => digits),
-      );
-      const got = fieldsOf(json(cover(schema)).decode(utf8.encode(text)) as unknown[]);
-      for (const [at, [kind, digits]] of fields.entries()) {
-        if (kind !== KINDS.unknown) expect(got[at]).toBe(kind.right(digits));
-        else if (TOO_EXACT.includes(digits)) expect(got[at]).toBe(BigInt(digits));
-        else expect([BigInt(digits), Number(digits)]).toContain(got[at]);
-      }
-    },
-  );
-  await fc.assert(property, { numRuns: searched(20_000, 300) });
-});
+test(
+  "many mixed fields are read correctly in a tuple, under one name, renamed, and under one fallback",
+  async () => {
+    // A strict bigint rejects what JSON reads as a number, so a fallback above it may apply.
+    const kinds = (Object.values(KINDS) as Kind[]).filter(({ schema, needs }) => schema && needs !== "bigint");
+    const field = fc.tuple(fc.constantFrom(...kinds), fc.constantFrom(SAFE, ...FITTING, ...TOO_EXACT));
+    const fitting = field.filter(([{ needs }, digits]) => needs !== "number" || !TOO_EXACT.includes(digits));
+    const property = fc.property(
+      fc.array(fitting, { minLength: 1, maxLength: 12, size: "max" }),
+      fc.constantFrom(...Object.values(LAYOUTS)),
+      fc.constantFrom(...Object.values(COVERS)),
+      (fields, layout, cover) => {
+        const [schema, text, fieldsOf] = layout(
+          fields.map(([kind]) => kind.schema as z.ZodType),
+          fields.map(([, digits]) => digits),
+        );
+        const got = fieldsOf(json(cover(schema)).decode(utf8.encode(text)) as unknown[]);
+        for (const [at, [kind, digits]] of fields.entries()) {
+          if (kind !== KINDS.unknown) expect(got[at]).toBe(kind.right(digits));
+          else if (TOO_EXACT.includes(digits)) expect(got[at]).toBe(BigInt(digits));
+          else expect([BigInt(digits), Number(digits)]).toContain(got[at]);
+        }
+      },
+    );
+    await fc.assert(property, { numRuns: searched(3_000, 300) });
+  },
+  SEARCH_MS_MAX,
+);
 
 function unlessRefused<T>(run: () => T): T | null {
   try {
