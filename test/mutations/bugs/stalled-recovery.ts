@@ -9,7 +9,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/unit/recovery/one-liar.test.ts",
     file: "server/recovery/attempt.ts",
     find: "&& this.#isStuck) this.#try();",
-    replace: "&& this.#isStuck && !this.#options.logFetch.arriving) this.#try();",
+    replace: "&& this.#isStuck && !this.#options.logFetch.requests.arriving) this.#try();",
   },
   {
     name: "attempt-ends-before-a-turn",

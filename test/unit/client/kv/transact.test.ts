@@ -205,6 +205,27 @@ describe("kv.transact", () => {
     expect(await contentsOf(kv)).toEqual({});
   });
 
+  scenario("commits nothing if a forgotten branch has its read, but has not written yet", async ({ kv, clock }) => {
+    const wait = async (microtasks: number): Promise<void> => {
+      for (let left = microtasks; left > 0; left--) await Promise.resolve();
+    };
+    const order = async (tx: Transaction): Promise<void> => {
+      // Unlike a real pass of the event loop, the fake one can end between two microtasks.
+      const held = vi.spyOn(clock, "turnEnd").mockImplementation(() => {});
+      tx.put(kv, "order", "1");
+      const reduceStock = async (): Promise<void> => {
+        await tx.get(kv, "order");
+        await wait(100);
+        tx.put(kv, "stock", "0");
+      };
+      reduceStock().catch(() => {});
+      await wait(30);
+      held.mockRestore();
+    };
+    await expect(kv.transact(order)).rejects.toThrow("did not await");
+    expect(await contentsOf(kv)).toEqual({});
+  });
+
   scenario("writes nothing if a read has ended but was never awaited", async ({ kv }) => {
     await kv.transact(async (tx) => {
       await Promise.all([tx.get(kv, "a"), tx.get(kv, "b").then(String), tx.get(kv, "c").catch(String)]);
