@@ -69,7 +69,7 @@ const NOISY_CELLS: Readonly<Record<string, number>> = {
   "5ms/lossy/1.5MB/none/bft4": 12,
   "3s/fast/burst3/crash/cft3": 36,
   "15s-some/lossy/1.5MB/twoPause/cft3": 12,
-  "5ms/4.2Mbit/burst30/crash/cft3": 12,
+  "5ms/4.2Mbit/burst30/crash/cft3": 24,
   "30s-some/lossy/retries/allPause/bft7": 12,
   "30s-some/10Mbit/125kB/crash/bft4": 12,
   "30s/lossy/burst3/twoPause/bft7": 24,
