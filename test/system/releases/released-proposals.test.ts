@@ -48,7 +48,7 @@ const PROPOSED: Commands = [
   "delete --prefix a",
   "compact 1",
   "rule set names/ owned --shared",
-  "rule delete names/",
+  "rule delete old/",
   "rule quota * 1GiB",
   "rule quota alice none",
   "party replace dave erin/erin.party.json --successor erin",
@@ -59,6 +59,9 @@ const PROPOSED: Commands = [
 ];
 const TXN = "if a value = 0\nput b 1\nput .quorate/offer/a alice\ndelete c\ndelete --prefix d\n";
 const BOTH_KEYS = "--yes --admin-key admin.key dave.key";
+
+const forced = (command: string): string =>
+  /^(view (?!upgrade)|party (add|re))/.test(command) ? `${command} --force` : command;
 
 test.skipIf(MISSING !== null)(
   `the proposals and --sign-only files of the last release are standard${SKIPPED}`,
@@ -94,17 +97,15 @@ test.skipIf(MISSING !== null)(
     let files = 0;
     const checkFiles = async (all: Commands): Promise<void> => {
       for (const command of offered(all)) {
-        await kv(`${command} --sign-only ${++files}.json`);
+        await kv(`${forced(command)} --sign-only ${++files}.json`);
         const { risks } = await today(`sign ${files}.json --dry-run`);
         expect.soft(isStandard({ risks }), command).toBe(true);
       }
     };
     const checkProposals = async (all: Commands): Promise<void> => {
       const commands = new Map<string, string>();
-      for (const command of offered(all)) {
-        const force = /^(view (?!upgrade)|party (add|re))/.test(command) ? " --force" : "";
-        commands.set(JSON.parse(await kv(`${command} --propose --yes -o json${force}`)).id, command);
-      }
+      for (const command of offered(all))
+        commands.set(JSON.parse(await kv(`${forced(command)} --propose --yes -o json`)).id, command);
       const { proposals }: { proposals: ProposalInfo[] } = await today("proposal list");
       // A closed proposal has no risks, so it would pass as standard.
       const standard = proposals.filter(({ state, review }) => state === "pending" && isStandard(review));
@@ -119,6 +120,9 @@ test.skipIf(MISSING !== null)(
     await kv(
       `name set 0=alice 1=bob 2=carol 3=dave admin.key=alice dave.key=dave ${app}=dave ${spare}=dave ${BOTH_KEYS}`,
     );
+    // Only what exists can be deleted.
+    for (const command of ["rule set old/ owned --shared", "rule quota alice 1GiB", "party successor dave bob"])
+      await kv(`${command} ${BOTH_KEYS}`);
     for (const name of ["erin", "dave"])
       await kv(`party init ${name} --join --host 127.0.0.1 --dir ${name} --base-port ${basePort + 40}`);
     await checkFiles(SINGLE);
@@ -128,7 +132,7 @@ test.skipIf(MISSING !== null)(
     await kv("sign addresses.json --dry-run", compiled("cli/main"));
 
     await cluster.startOne(4, { home: join(cluster.directory, "new"), program: released.server });
-    await kv(`view add new/join.json ${BOTH_KEYS}`);
+    await kv(forced(`view add new/join.json ${BOTH_KEYS}`));
     await checkFiles(WITH_FIVE_MEMBERS);
     await checkProposals([...WITH_FIVE_MEMBERS, "party remove dave"]);
   },

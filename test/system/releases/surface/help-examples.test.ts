@@ -79,6 +79,8 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
       options: "--yes",
     },
   ],
+  [/^kv increment stock/, { before: "kv put stock/lamp 5" }],
+  [/--key-file new\.pub/, { place: "alone", before: `${MAIN_CLIENT}; kv client-key new.key -o json >new.pub` }],
   [/^kv get names/, { before: "kv put names/elm v" }],
   [/^kv party found.*--from-snapshot/, { place: "alone", before: `${PARTIES}; kv snapshot save backup.qsnap` }],
   [/^kv party found/, { place: "empty", before: PARTIES }],
@@ -108,6 +110,13 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
     {
       place: "alone",
       before: `${ADMINISTRATORS}; kv view set-administrators admin.key bob.pub --threshold 2 --yes; ${PROPOSED("--admin-key bob-admin.key")}`,
+    },
+  ],
+  [
+    /^kv proposal withdraw/,
+    {
+      place: "alone",
+      before: `${ADMINISTRATORS}; kv view set-administrators admin.key bob.pub --threshold 2 --yes; ${PROPOSED()}`,
     },
   ],
   [/^kv proposal approve/, { before: PROPOSED(), options: "--yes" }],
@@ -142,8 +151,9 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv etcd/, { until: /^ready/m }],
   [/^kv export .*--format/, { before: "kv put config/color red" }],
   [/^kv import settings/, { before: "echo 'color: red' >settings.yaml" }],
-  [/^kv import/, { before: "kv put user/1 v; kv export >users.jsonl" }],
-  [/old\/cluster/, { before: "ln -s . old; ln -s . new" }],
+  // Other examples leave keys with a TTL, which stop an import.
+  [/^kv import/, { place: "alone", before: "kv put user/1 v; kv export >users.jsonl" }],
+  [/old\/cluster/, { place: "alone", before: "ln -s . old; ln -s . new" }],
   [/^kv status --watch$/, { until: /voting/ }],
   [/^kv ui$/, { options: "--no-open", until: /http:/ }],
   [/^kv ui/, { until: /http:/ }],
