@@ -74,6 +74,7 @@ test.each<[string, z.ZodRawShape, object]>([
   ["a fallback beside a strict bigint", { id: z.bigint() }, { id: ID }],
   ["a fallback beside a list of bigints", { ids: z.array(z.bigint()) }, { ids: [ID, 2n ** 53n + 1n] }],
   ["a fallback whose digits are also in a text", { name: z.string() }, { name: `job/${NS}` }],
+  ["a fallback whose digits are also in an unknown field", { copy: z.unknown() }, { copy: NS }],
   ["a fallback whose digits are also in another field", { copy: z.coerce.bigint() }, { copy: BigInt(`${NS}`) }],
 ])("each field gets its own form of a large integer: %s", (_, shape, others) => {
   const schema = z.object({ ns: z.number().catch(0), count: z.number(), ...shape });
