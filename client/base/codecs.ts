@@ -4,11 +4,12 @@ import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/ba
 import { invalidArgument, QuorateError } from "../../protocol/base/errors.ts";
 import { optionsOf, Signature } from "./entrance.ts";
 import { findDropped, findLoss } from "./json-loss.ts";
-import { parseJson, stringifyJson, withStoredDigits } from "./json-numbers.ts";
+import { parseJson, stringifyJson } from "./json-numbers.ts";
 import { FLAG, kind, orNone } from "./kinds.ts";
 import { sameValue } from "./same-value.ts";
 import { validateJson } from "./schema-integers.ts";
 import type { StandardResult } from "./schema-trials.ts";
+import { withStoredDigits } from "./stored-digits.ts";
 
 const JSON_CALL = new Signature("json", {
   schema: orNone(kind("a schema, such as one of zod,", (value) => "~standard" in Object(value))),
@@ -86,7 +87,7 @@ export const bytes: Codec<Uint8Array> = {
  * type `T`.
  *
  * A bigint is written as an integer, and an integer that a number cannot hold is read as a bigint. `update` and
- * `transact` keep the digits of every number that they leave unchanged.
+ * `transact` keep the digits of every number that stays in its field or list.
  *
  * @example
  * ```ts

@@ -64,9 +64,26 @@ class Search<T> {
       this.#settle(this.#open());
       if (before === this.#best) this.#best = this.#together("number") ?? before;
     }
+    const { integers } = this.#trials;
+    this.#preferNumbers(
+      [...integers.keys()].filter((at) => this.#best.forms[at] === "bigint" && isAmbiguous(integers[at] as string)),
+    );
     if (this.#together("bigint") === null) return this.#best.result;
     const why = "the schema takes several integers beyond 2^53 only as numbers, which would round them";
     throw new QuorateError("DECODE_FAILED", `${why}; declare those fields as bigints`);
+  }
+
+  /** A field may let a bigint through with its digits, but compute with a number, as after a test of `typeof`. */
+  #preferNumbers(group: readonly number[]): void {
+    if (group.length === 0) return;
+    const numbers = this.#flip(group);
+    if (!isAccepted(numbers)) {
+      const rest = group.filter((at) => !numbers.rejected.has(at));
+      if (rest.length < group.length) this.#preferNumbers(rest);
+      return;
+    }
+    const tells = (form: Form): boolean => this.#trials.differs(numbers, this.#flip(group, form));
+    if (tells("nearest") && tells("bigint") && tells("otherNumber")) for (const at of group) this.#settleAlone(at);
   }
 
   /** Flips all open integers of one form, because a fallback may need several changes. Null if that does not help. */
@@ -110,9 +127,9 @@ class Search<T> {
     }
   }
 
-  #flip(integers: readonly number[]): Reading<T> {
+  #flip(integers: readonly number[], to?: Form): Reading<T> {
     const forms = [...this.#best.forms];
-    for (const at of integers) forms[at] = forms[at] === "bigint" ? "number" : "bigint";
+    for (const at of integers) forms[at] = to ?? (forms[at] === "bigint" ? "number" : "bigint");
     return this.#trials.read(forms);
   }
 }

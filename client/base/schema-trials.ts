@@ -2,7 +2,7 @@
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { fitsNumber, type parseJson } from "./json-numbers.ts";
 import { sameValue } from "./same-value.ts";
-import { countLeaves, partsOf } from "./value-parts.ts";
+import { countLeaves, fieldsOf } from "./value-parts.ts";
 
 export type StandardResult<T> =
   | { readonly value: T; readonly issues?: undefined }
@@ -118,7 +118,7 @@ export class Trials<T> {
   /** Repeats the earlier reading, because a schema may add the time or a random id. */
   differs(earlier: Accepted<T>, later: Reading<T>): boolean {
     if (!isAccepted(later)) return true;
-    if (sameValue(earlier.result.value, later.result.value)) return false;
+    if (!differsWhereStable(later.result.value, earlier.result.value, earlier.result.value)) return false;
     const again = this.read(earlier.forms);
     return !isAccepted(again) || differsWhereStable(later.result.value, earlier.result.value, again.result.value);
   }
@@ -126,7 +126,7 @@ export class Trials<T> {
 
 /** A step of an issue's path may be an object with a `key`. */
 function fieldOf(value: unknown, step: unknown): unknown {
-  return Reflect.get(Object(value), Object(step).key ?? step);
+  return Object.getOwnPropertyDescriptor(Object(value), Object(step).key ?? step)?.value;
 }
 
 /** How often each integer occurs in `value`: as a bigint, as text, or as a number that fits it. */
@@ -137,9 +137,19 @@ function countIn(value: unknown, integers: readonly string[]): number[] {
 }
 
 /** Compares `value` only with those parts of `a` that are the same in `b`. */
-function differsWhereStable(value: unknown, a: unknown, b: unknown): boolean {
-  if (sameValue(a, b)) return !sameValue(value, a);
-  if (typeof a !== "object" || a === null) return false;
-  const [inValue, inA, inB] = [partsOf(value), partsOf(a), partsOf(b)];
-  return Object.keys({ ...inValue, ...inA }).some((name) => differsWhereStable(inValue[name], inA[name], inB[name]));
+function differsWhereStable(...roots: [value: unknown, a: unknown, b: unknown]): boolean {
+  const seen = new Map<unknown, unknown>();
+  const pending = [roots];
+  for (const [value, a, b] of pending) {
+    const [inValue, inA, inB] = [fieldsOf(value), fieldsOf(a), fieldsOf(b)];
+    if (!inA || !inB) {
+      if (sameValue(a, b) && !sameValue(value, a)) return true;
+    } else if (!inValue || Array.isArray(value) !== Array.isArray(a)) return true;
+    else if (seen.get(a) !== value) {
+      seen.set(a, value);
+      for (const name of Object.keys({ ...inValue, ...inA }))
+        pending.push([fieldOf(inValue, name), fieldOf(inA, name), fieldOf(inB, name)]);
+    }
+  }
+  return false;
 }

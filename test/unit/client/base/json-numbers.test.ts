@@ -264,3 +264,80 @@ test("a rewrite is refused if it is unclear which of two close numbers it keeps"
   expect(rewritten(close, dropFirst)).toBe("[1799458800123456800]");
   expect(() => rewritten(close, (same) => same, json(z.array(z.coerce.number())))).toThrow("cannot tell apart");
 });
+
+test.each<[z.ZodType, unknown]>([
+  [z.preprocess((ns) => (typeof ns === "number" ? ns / 1e6 : Number(String(ns))), z.number()), NS / 1e6],
+  [z.union([z.number().transform((ns) => ns / 1e6), z.coerce.number()]), NS / 1e6],
+  [z.unknown().transform((ns) => (typeof ns === "number" ? new Date(ns / 1e6) : String(ns))), new Date(NS / 1e6)],
+  [z.preprocess((ns) => (typeof ns === "number" ? Math.min(ns, 1000) : ns), z.coerce.number()), 1000],
+])("a schema that computes with a number, and lets anything else through, gets the number (%#)", (at, expected) => {
+  expect(read(`${NS}`, json(at))).toEqual(expected);
+  const record = z.object({ at, id: z.coerce.bigint(), strict: z.bigint() });
+  expect(read(`{"at":${NS},"id":${ID},"strict":${ID}}`, json(record))).toEqual({ at: expected, id: ID, strict: ID });
+});
+
+test("a number that is copied over a close bigint keeps its own digits", () => {
+  const close = "1799458800123456789";
+  type Both = Record<string, number | number[]>;
+  expect(rewritten<Both>(`{"last":${close},"at":${NS}}`, ({ at }) => ({ last: at, at }))).toBe(
+    `{"last":${NS},"at":${NS}}`,
+  );
+  const finish = ({ done, todo }: Both) => ({ done: [done, todo].flat(), todo: [] });
+  expect(rewritten(`{"done":[${close}],"todo":[${NS}]}`, finish)).toBe(`{"done":[${close},${NS}],"todo":[]}`);
+});
+
+test("records do not swap numbers that read the same, and other records may change", () => {
+  const twins = '{"u":"a","t":1799458800.123456789},{"u":"b","t":1799458800.123456701}';
+  expect(() => rewritten<object[]>(`[${twins}]`, (all) => all.toReversed())).toThrow("cannot tell apart");
+  expect(rewritten<object[]>(`[${twins}]`, (all) => [{ t: 1 }, ...all])).toBe(`[{"t":1},${twins}]`);
+});
+
+test("a number is not rounded by a move to another field", () => {
+  const move = ({ pending }: { pending: object[] }) => ({ pending: [], done: pending });
+  const text = (amount: string): string => `{"pending":[{"amount":${amount}}],"done":[]}`;
+  expect(() => rewritten(text("1.234567890123456789"), move)).toThrow("moves a number with more digits");
+  expect(rewritten(text("1.250000000000000000"), move)).toBe('{"pending":[],"done":[{"amount":1.25}]}');
+  expect(rewritten(text("1.234567890123456789"), () => ({ done: [1] }))).toBe('{"done":[1]}');
+});
+
+test("an object with private fields is judged by how it prints", () => {
+  class Id {
+    readonly #id: bigint;
+    constructor(id: number | bigint) {
+      this.#id = BigInt(id);
+    }
+    toString(): string {
+      return `#${this.#id}`;
+    }
+  }
+  const [either, number] = [z.union([z.number(), z.bigint()]), z.number().catch(0)];
+  const toId = (id: number | bigint): Id => new Id(id);
+  expect(`${read(`${NS}`, json(either.transform(toId).catch(new Id(0))))}`).toBe(`#${NS}`);
+  expect(() => read("1799458800123456789", json(number.transform(toId)))).toThrow("only as a number");
+});
+
+test("the results of a schema with a random default are compared in one pass, however deep they are", () => {
+  let looks = 0;
+  const ownKeys = (leaf: object) => {
+    looks++;
+    return Reflect.ownKeys(leaf);
+  };
+  const watched = () => new Proxy({ leaf: true }, { ownKeys });
+  const chain: z.ZodType = z.lazy(() =>
+    z.union([
+      z.object({ next: chain }),
+      z.object({ id: z.number().default(Math.random), leaf: z.any().default(watched) }),
+    ]),
+  );
+  const looksAt = (depth: number): number => {
+    looks = 0;
+    read(`${'{"next":'.repeat(depth)}{"unknown":${NS}}${"}".repeat(depth)}`, json(chain));
+    return looks;
+  };
+  expect(looksAt(50)).toBe(looksAt(1));
+});
+
+test("a stored field may have the name of an inherited one", () => {
+  const text = `{"n":1,"x":${NS},"constructor":{"caller":1}}`;
+  expect(read(text, json(z.object({ n: z.number() })))).toEqual({ n: 1 });
+});
