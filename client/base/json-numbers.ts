@@ -4,6 +4,9 @@ interface RawJson {
   readonly rawJSON: string;
 }
 
+/** The most that `toExponential` accepts. */
+const FRACTION_DIGITS_MAX = 100;
+
 /** TypeScript does not declare the access to source text yet. */
 export const Json = JSON as unknown as {
   parse(text: string, reviver: (name: string, value: unknown, context: { source: string }) => unknown): unknown;
@@ -18,13 +21,20 @@ export function isAmbiguous(digits: string): boolean {
 
 /** Whether a number holds this integer exactly, or prints it with the same significant digits. */
 export function fitsNumber(digits: string): boolean {
-  return !losesDigits(digits) || (Number.isFinite(Number(digits)) && `${BigInt(Number(digits))}` === digits);
+  const number = Number(digits);
+  if (!Number.isFinite(number)) return false;
+  return `${BigInt(number)}` === digits || significant(number.toExponential()) === significant(digits);
 }
 
-/** Whether the nearest number prints other significant digits than this JSON number has. */
-export function losesDigits(source: string): boolean {
-  const significant = (text: string): string => /[1-9](?:\d*[1-9])?/.exec(text.replace(/\.|e.*/gi, ""))?.[0] ?? "";
-  return significant(source) !== significant(Number(source).toExponential());
+/** Whether no double prints with these digits, neither in its shortest form nor in a longer one such as `%.17g`. */
+export function exceedsDouble(source: string): boolean {
+  const [number, digits] = [Number(source), significant(source)];
+  const asLong = number.toExponential(Math.max(0, Math.min(digits.length - 1, FRACTION_DIGITS_MAX)));
+  return digits !== significant(number.toExponential()) && digits !== significant(asLong);
+}
+
+function significant(source: string): string {
+  return /[1-9](?:\d*[1-9])?/.exec(source.replace(/\.|e.*/gi, ""))?.[0] ?? "";
 }
 
 /** `convert` gets each integer beyond 2^53. By default, it becomes a bigint unless it is ambiguous. */

@@ -77,13 +77,11 @@ class Search<T> {
   #preferNumbers(group: readonly number[]): void {
     if (group.length === 0) return;
     const numbers = this.#flip(group);
-    if (!isAccepted(numbers)) {
-      const rest = group.filter((at) => !numbers.rejected.has(at));
-      if (rest.length < group.length) this.#preferNumbers(rest);
-      return;
-    }
-    const tells = (form: Form): boolean => this.#trials.differs(numbers, this.#flip(group, form));
-    if (tells("nearest") && tells("bigint") && tells("otherNumber")) for (const at of group) this.#settleAlone(at);
+    const rest = group.filter((at) => !numbers.rejected.has(at) && !numbers.bigints.has(at));
+    const tells = (form: Form): boolean =>
+      isAccepted(numbers) && this.#trials.differs(numbers, this.#flip(group, form));
+    if (rest.length < group.length) this.#preferNumbers(rest);
+    else if (tells("nearest") && tells("bigint") && tells("otherNumber")) for (const at of group) this.#settleAlone(at);
   }
 
   /** Flips all open integers of one form, because a fallback may need several changes. Null if that does not help. */

@@ -39,11 +39,15 @@ export interface Reading<T> {
   readonly result: StandardResult<T> | null;
   /** The result shows their digits in their place, or as often as the text does. */
   readonly kept: ReadonlySet<number>;
+  /** The result has a bigint in their place. */
+  readonly bigints: ReadonlySet<number>;
   /** An issue names their field. */
   readonly rejected: ReadonlySet<number>;
   /** The schema has converted their probe. */
   readonly coerced: ReadonlySet<number>;
 }
+
+type Sets = Record<"kept" | "bigints" | "rejected" | "coerced", Set<number>>;
 
 export type Accepted<T> = Reading<T> & { readonly result: { readonly value: T } };
 
@@ -82,7 +86,7 @@ export class Trials<T> {
       const why = "the schema transforms too many integers beyond 2^53 to check each of them";
       throw new QuorateError("DECODE_FAILED", `${why}; convert them after reading`);
     }
-    const sets = { kept: new Set<number>(), rejected: new Set<number>(), coerced: new Set<number>() };
+    const sets: Sets = { kept: new Set(), bigints: new Set(), rejected: new Set(), coerced: new Set() };
     let result: StandardResult<T>;
     try {
       result = this.validate(forms, sets.coerced);
@@ -93,7 +97,7 @@ export class Trials<T> {
       const at: unknown = Array.isArray(path) ? path.reduce(fieldOf, this.indexed) : this.indexed;
       if (typeof at === "bigint") sets.rejected.add(Number(at));
     }
-    if (!result.issues) this.#findInPlace(result.value, this.indexed, sets.kept);
+    if (!result.issues) this.#findInPlace(result.value, this.indexed, sets);
     if (!result.issues && sets.kept.size < forms.length) {
       this.#stored ??= this.#countStored();
       for (const [at, count] of countIn(result.value, this.integers).entries())
@@ -102,11 +106,12 @@ export class Trials<T> {
     return { forms, result, ...sets };
   }
 
-  #findInPlace(result: unknown, indexed: unknown, kept: Set<number>): void {
+  #findInPlace(result: unknown, indexed: unknown, sets: Sets): void {
     if (typeof indexed === "object")
-      for (const [name, field] of Object.entries(indexed ?? {})) this.#findInPlace(fieldOf(result, name), field, kept);
+      for (const [name, field] of Object.entries(indexed ?? {})) this.#findInPlace(fieldOf(result, name), field, sets);
     if (typeof indexed !== "bigint" || typeof result === "object") return;
-    if (countIn(result, [this.integers[Number(indexed)] as string])[0]) kept.add(Number(indexed));
+    if (countIn(result, [this.integers[Number(indexed)] as string])[0]) sets.kept.add(Number(indexed));
+    if (typeof result === "bigint") sets.bigints.add(Number(indexed));
   }
 
   /** A number in a result may also come from a nearby integer that the schema has rounded. */
@@ -126,7 +131,12 @@ export class Trials<T> {
 
 /** A step of an issue's path may be an object with a `key`. */
 function fieldOf(value: unknown, step: unknown): unknown {
-  return Object.getOwnPropertyDescriptor(Object(value), Object(step).key ?? step)?.value;
+  try {
+    return Reflect.get(Object(value), Object(step).key ?? step);
+  } catch {
+    // A stored name can lead to an inherited getter, such as that of `constructor.caller`.
+    return undefined;
+  }
 }
 
 /** How often each integer occurs in `value`: as a bigint, as text, or as a number that fits it. */

@@ -2,7 +2,7 @@
  * Keeps the stored digits of the numbers that a rewrite does not change, such as 1.0 or 1e400. A *place* is a path
  * without its array indexes, so a number keeps its digits when its element moves.
  */
-import { Json, losesDigits, parseJson } from "./json-numbers.ts";
+import { exceedsDouble, Json, parseJson } from "./json-numbers.ts";
 import { isRecord } from "./kinds.ts";
 import { sameValue } from "./same-value.ts";
 import { countLeaves } from "./value-parts.ts";
@@ -82,7 +82,7 @@ class Rewrite {
     };
     return [...this.#numbers, ...this.#bigints].some(([key, { sources, used }]) => {
       if (used > sources.length && this.#numbers.has(key) && this.#bigints.has(key)) return true;
-      if (used === 0 || new Set(sources).size === 1 || !sources.some(losesDigits)) return false;
+      if (used === 0 || new Set(sources).size === 1 || !sources.some(exceedsDouble)) return false;
       written ??= this.#holdersIn(value);
       const [before = [], after = []] = [this.#read().get(key), written.get(key)];
       return (
@@ -96,7 +96,7 @@ class Rewrite {
   /** Whether a long number has left its place, and its nearest number is written where it has no stored digits. */
   rounds(restored: unknown): boolean {
     const gone = [...this.#numbers.values()].filter(
-      ({ sources, used }) => used < sources.length && sources.some(losesDigits),
+      ({ sources, used }) => used < sources.length && sources.some(exceedsDouble),
     );
     const fresh = gone.length > 0 && countLeaves(restored);
     return fresh && gone.some(({ number }) => fresh.has(number));

@@ -276,6 +276,22 @@ test.each<[z.ZodType, unknown]>([
   expect(read(`{"at":${NS},"id":${ID},"strict":${ID}}`, json(record))).toEqual({ at: expected, id: ID, strict: ID });
 });
 
+test("a field whose result is always a bigint gets the bigint", () => {
+  const nanoseconds = json(z.union([z.bigint(), z.number().transform((ms) => BigInt(ms) * 1_000_000n)]));
+  expect(read(`${ID}`, nanoseconds)).toBe(ID);
+  expect(utf8.decode(nanoseconds.encode(ID))).toBe(`${ID}`);
+  const record = z.object({ a: z.coerce.bigint(), b: z.coerce.string().transform((ns) => BigInt(ns) / 1_000n) });
+  const text = `[${Array(200).fill(`{"a":${ID},"b":${ID}}`)}]`;
+  expect(read(text, json(record.array()))).toEqual(Array(200).fill({ a: ID, b: ID / 1_000n }));
+});
+
+test("a fallback is noticed behind a getter", () => {
+  const behindGetter = (id: z.ZodType) =>
+    json(z.object({ id }).transform((all) => Object.defineProperty({}, "id", { get: () => all.id, enumerable: true })));
+  expect(read(`{"id":${ID}}`, behindGetter(z.bigint().catch(0n)))).toEqual({ id: ID });
+  expect(() => read('{"id":1799458800123456789}', behindGetter(z.number().catch(0)))).toThrow("only as a number");
+});
+
 test("a number that is copied over a close bigint keeps its own digits", () => {
   const close = "1799458800123456789";
   type Both = Record<string, number | number[]>;
@@ -296,6 +312,7 @@ test("a number is not rounded by a move to another field", () => {
   const move = ({ pending }: { pending: object[] }) => ({ pending: [], done: pending });
   const text = (amount: string): string => `{"pending":[{"amount":${amount}}],"done":[]}`;
   expect(() => rewritten(text("1.234567890123456789"), move)).toThrow("moves a number with more digits");
+  expect(rewritten(text("19.989999999999998"), move)).toBe('{"pending":[],"done":[{"amount":19.99}]}');
   expect(rewritten(text("1.250000000000000000"), move)).toBe('{"pending":[],"done":[{"amount":1.25}]}');
   expect(rewritten(text("1.234567890123456789"), () => ({ done: [1] }))).toBe('{"done":[1]}');
 });
