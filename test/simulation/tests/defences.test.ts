@@ -311,7 +311,7 @@ if (SOAK) {
 
   test("a client in debt cannot queue so much work that it is served despite its debts", async () => {
     const world = new FaultFreeWorld({});
-    const { longestMs } = await world.play(60, async () => {
+    const { meanMs, longestMs } = await world.play(60, async () => {
       const kv = await world.connect("writer", 0);
       await storeKeys(kv, 10_000);
       chargeForWork(world);
@@ -324,6 +324,8 @@ if (SOAK) {
       }
       return puts;
     });
-    expect(longestMs).toBeLessThan(80);
+    expect(meanMs).toBeLessThan(8);
+    // A second batch can be proposed before the first has made its debt. Each has up to four requests of 12 ms.
+    expect(longestMs).toBeLessThan(100);
   });
 }

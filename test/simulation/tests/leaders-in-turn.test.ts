@@ -88,7 +88,8 @@ const LEADERS = variants<Leader, Leader>(
       "censors one client",
       1.1,
       proposals((propose, { clients }) => [selecting(propose, (client) => client !== clients[0])]),
-      ROTATION,
+      // A turn of 100 batches ends about when the inclusion deadline does.
+      2 * ROTATION,
     ],
   ],
 );

@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { SOAK, sampled, variants } from "../../support/soak.ts";
-import { type LimitedRecovery, limitedRecovery } from "../service/limited-recovery.ts";
+import { type LimitedRecovery, limitedRecovery, type RecoveryOutcome } from "../service/limited-recovery.ts";
 import { rateUnderLoss } from "../tcp-loss.ts";
 
 test.each(
@@ -27,13 +27,11 @@ if (SOAK)
   ])(
     "concurrent writes slow a replica's recovery from %s only by their share of the link's bandwidth",
     async (_, keepsDisk) => {
-      const outcome = await limitedRecovery({
-        keepsDisk,
-        mbit: 100,
-        siteMbit: { 3: 5 },
-        megabytes: 6,
-        writeBytes: 30_000,
-      });
+      const plan = { keepsDisk, mbit: 100, siteMbit: { 3: 5 }, megabytes: 6, writeBytes: 30_000 };
+      const outcomes = [];
+      // Seeds differ by most of a second, so the median counts.
+      for (const seed of [1, 2, 3]) outcomes.push(await limitedRecovery({ ...plan, seed }));
+      const outcome = outcomes.toSorted((a, b) => a.seconds - b.seconds)[1] as RecoveryOutcome;
       // The writes take a quarter of the link.
       expect(outcome.seconds).toBeLessThan(outcome.linkSeconds / 0.75 + 3.5);
     },
