@@ -111,8 +111,7 @@ class Search<T> {
     const [exact, rounded] = best.forms[at] === "bigint" ? [best, flipped] : [flipped, best];
     if (!isAccepted(rounded)) return;
     const digits = this.#trials.integers[at] as string;
-    const tells = (reading: Accepted<T>, form: Form): boolean =>
-      this.#trials.differs(reading, this.#trials.read(best.forms.with(at, form)));
+    const tells = (reading: Accepted<T>, form: Form): boolean => this.#trials.differs(reading, this.#flip([at], form));
     const coerces = !tells(rounded, "nearest");
     const mayBeNumber = !coerces && fitsNumber(digits);
     // A field that can use both forms gets the one that it would get without a schema.

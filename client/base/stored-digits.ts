@@ -61,12 +61,13 @@ class Rewrite {
     }
     const same = typeof field === "number" && this.#sourcesOf(`${place} ${field}`);
     if (same) return Json.rawJSON(same.sources[same.used++ % same.sources.length] as string);
-    if (Array.isArray(field)) return field.map((inner) => this.restore(inner, this.#places.get(`${place}`)));
+    if (Array.isArray(field))
+      return field.map((inner) => this.restore(inner, this.#places.get(stepOf(field, place, ""))));
     if (!isRecord(field) || "toJSON" in (field as object) || Json.isRawJSON(field)) return field;
     const fields = Object.entries(field as object);
     if (fields.length === 0) return field;
     return Object.fromEntries(
-      fields.map(([name, inner]) => [name, this.restore(inner, this.#places.get(`${place} ${name}`))]),
+      fields.map(([name, inner]) => [name, this.restore(inner, this.#places.get(stepOf(field, place, name)))]),
     );
   }
 
@@ -139,6 +140,6 @@ class Rewrite {
   }
 }
 
-function stepOf(parent: object, place: number, name: string): string {
+function stepOf(parent: unknown, place: number, name: string): string {
   return Array.isArray(parent) ? `${place}` : `${place} ${name}`;
 }
