@@ -34,7 +34,7 @@ const PARTS = [
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "leader-kill --rounds 1",
   "leader-kill --rounds 1 --mode cft",
-  "scale --keys 1000000 --rows count,restart,wiped-writes --rounds 3",
+  "scale --keys 1000000 --rows count,restart,wiped-writes --rounds 1",
   "scale --keys 100000 --rows list-writes,backup,restore,backup-writes --rounds 3",
   "interfaces",
   "power-cuts --rounds 8",

@@ -17,8 +17,8 @@
  *   --etcd FILE       its folder must have etcdctl and etcdutl
  *   --against FOLDER  compares with this built checkout instead of etcd
  *   --rounds 3        in each, the systems take turns. A task repeats for --seconds 0.5, after as long a warm-up
- *   --tasks A,B       of get, put, transaction, list, watch, lock, export, increment, append, release, import, publish,
- *                     restore, restart
+ *   --tasks A,B       of get, put, transaction, list, watch, lock, export, increment, append, release, import, restore,
+ *                     restart, publish
  *   --sizes A,B       of small, large
  */
 import { mkdtempSync, rmSync } from "node:fs";
@@ -155,7 +155,8 @@ async function timeServers(task: (typeof SERVER_TASKS)[number], { running }: Pre
 
 async function measureSize(name: string, both: readonly Prepared[]): Promise<string[][]> {
   const rows: string[][] = [];
-  for (const task of selected([...CLIENT_TASKS, "publish" as const, ...SERVER_TASKS], (each) => each, options.tasks)) {
+  // Publishing comes last, because `kv init` refuses to restore keys that have owners.
+  for (const task of selected([...CLIENT_TASKS, ...SERVER_TASKS, "publish" as const], (each) => each, options.tasks)) {
     const cells: string[] = [];
     if (task === "restore" || task === "restart") {
       cells.push("", await compare(both, (each) => timeServers(task, each)), "");
