@@ -107,6 +107,13 @@ test.each([1, 2, 20])("a list of strict bigints under one fallback is read if %i
   expect(read(`[${ids}]`, json(z.array(z.bigint()).catch([])))).toEqual(ids);
 });
 
+test("a value that its fallback would replace is neither written nor rewritten", () => {
+  const records = Array(6).fill({ ns: NS, id: ID });
+  const codec = json(z.array(z.object({ ns: z.number(), id: z.bigint() })).catch([]));
+  expect(() => codec.encode(records)).toThrow("change the value again");
+  expect(() => rewritten(utf8.decode(json().encode(records)), (same) => same, codec)).toThrow("would drop");
+});
+
 test("one fallback does not replace several integers that a number cannot hold", () => {
   const [a, b] = ["1799458800123456789", "1799458800123456791"];
   const span = z.object({ a: z.number(), b: z.number(), hex: z.coerce.bigint().transform(hexOf).optional() });
