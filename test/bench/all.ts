@@ -19,8 +19,8 @@ import { programOf, startProgram } from "./benchmarks.ts";
 import { sitesIn } from "./harness/sites.ts";
 
 /**
- * The most important first. Rounds are shorter and data is smaller than by default, so that all fit into an hour on
- * two cores.
+ * The most important first. Rounds are shorter and data is smaller than by default, so that all take about an hour
+ * on two cores.
  */
 const PARTS = [
   "peers --clients 1000,100 --value-bytes 100 --seconds 3 --warmup 3 --rounds 3",
@@ -57,7 +57,7 @@ const PARTS = [
 type Part = [name: string, ...options: string[]];
 
 const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api", "etcd-range", "one-key", "scale", "interfaces"];
-const PART_MS_MAX = 600_000;
+const PART_MS_MAX = 1_200_000;
 /** Of the progress that a failed part has printed. */
 const LAST_LINES = 8;
 
