@@ -9,7 +9,8 @@ import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { shiftableClock } from "../../support/shifted-clock.ts";
 
-const HEAP_MIB = 96;
+/** The reserve takes 64 MiB, and a replica that has run all this code up to 30 MiB. The rest is for keys. */
+const HEAP_MIB = 104;
 /** Keys of nearly 4 KiB: some 3,000 of them fill the heap. */
 const PADDING = "k".repeat(4_000);
 const KEYS_MAX = 100_000;
